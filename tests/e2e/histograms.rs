@@ -106,6 +106,19 @@ fn the_recordings_of_real_senders_count_once_and_have_bounds_that_hold() {
 }
 
 #[test]
+fn the_recording_of_a_default_sdk_counts_with_no_command() {
+    let cluster = single(&ANY_TIME);
+    let node = &cluster.nodes[0];
+    node.wait_for_breakdowns();
+    for _ in 0..2 {
+        assert!(!send(node, "python-cumulative", "metrics").contains("rejected"));
+    }
+    let truth = lines("python-cumulative.truth.ndjson").unwrap();
+    let truth: Vec<Value> = truth.iter().map(|line| serde_json::from_str(line).unwrap()).collect();
+    check(&summary(node, "python-cumulative", ""), &Vec::from_iter(&truth), [false, false]);
+}
+
+#[test]
 fn every_result_of_a_switched_app_says_so_after_switching_back_and_after_a_restore() {
     let (original, restored) = (single(&ANY_TIME), single(&ANY_TIME));
     let (old, new) = (&original.nodes[0], &restored.nodes[0]);
@@ -166,22 +179,17 @@ fn a_switch_that_would_silence_an_app_or_count_it_twice_is_refused_with_advice()
         assert!(!output.status.success(), "{line}");
         String::from_utf8(output.stderr).unwrap()
     };
-    let rejected =
-        [("python-cumulative", "TEMPORALITY_PREFERENCE=delta"), ("spring-without-buckets", "percentiles-histogram")];
-    send(&nodes[0], "node-json", "metrics");
-    for (name, advice) in rejected {
-        assert!(!send(&nodes[0], name, "metrics").contains(advice), "the metrics of other apps are only discarded");
-        eventually("another node has the advice", || {
-            let listed = nodes[1].query("/v1/otlp/metrics-only")["histograms"].take();
-            let is_ready = listed["node-json"] == json!({"switched": false, "advice": null});
-            (is_ready && listed[name]["advice"].as_str()?.contains(advice)).then_some(())
-        });
-        assert!(refusal(&format!("otlp histograms --app {name}")).contains(advice));
-        nodes[0].run(0, &format!("otlp histograms --app {name} --from {FROM} --force"));
-        assert!(send(&nodes[0], name, "metrics").contains(advice));
-        let coverage = nodes[1].query(&format!("/v1/top?app_id={name}&{DAY}"))["coverage"].take();
-        assert!(coverage["lost_by_reason"]["histogram"].as_u64() > Some(0), "{coverage}");
-    }
+    let (name, advice) = ("spring-without-buckets", "percentiles-histogram");
+    assert!(!send(&nodes[0], name, "metrics").contains(advice), "points that cannot count are only discarded");
+    eventually("another node has the advice", || {
+        let listed = nodes[1].query("/v1/otlp/metrics-only")["histograms"].take();
+        listed[name]["advice"].as_str()?.contains(advice).then_some(())
+    });
+    assert!(refusal(&format!("otlp histograms --app {name}")).contains(advice));
+    nodes[0].run(0, &format!("otlp histograms --app {name} --from {FROM} --force"));
+    assert!(send(&nodes[0], name, "metrics").contains(advice));
+    let coverage = nodes[1].query(&format!("/v1/top?app_id={name}&{DAY}"))["coverage"].take();
+    assert!(coverage["lost_by_reason"]["histogram"].as_u64() > Some(0), "{coverage}");
     assert_eq!(nodes[0].query("/v1/apps")["apps"], json!([]));
 
     nodes[0].post_surely("spans", 1, &crate::support::event("shop", "2023-11-14T10:00:00Z", "12"));

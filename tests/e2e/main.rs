@@ -15,6 +15,7 @@ mod clients;
 mod cluster;
 mod coverage;
 mod crowded;
+mod cumulative;
 mod damage;
 mod dev;
 mod email;

@@ -1,7 +1,8 @@
 //! Switching apps between spans and histograms, through `/v1/otlp/settings`.
 
 use hourmark_auth::Scope;
-use hourmark_model::domain::{BucketBounds, HistogramPeriod, Minute, PeriodSource};
+use hourmark_model::domain::{HistogramPeriod, Minute, PeriodSource};
+use hourmark_model::format::SourceId;
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 use utoipa::ToSchema;
@@ -50,6 +51,9 @@ pub struct HistogramPeriodView {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub source: Option<String>,
+    /// Present and true if it has begun without a command, because the app had no spans. It then ends when spans arrive.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub automatic: bool,
 }
 
 /// The latest requests of a switched app that were discarded. They are missing from its results.
@@ -114,7 +118,7 @@ impl HistogramSwitch {
         &self,
         apps: &str,
         at: Minute,
-        source: Option<&PeriodSource>,
+        source: Option<(SourceId, &str)>,
         periods: &mut Vec<HistogramPeriod>,
     ) -> Result<Range<Minute>, String> {
         Scope::parse(&[apps.to_owned()])?;
@@ -124,16 +128,25 @@ impl HistogramSwitch {
         if source.is_some() && (apps.ends_with('*') || !self.enabled || self.metric.is_some()) {
             return Err("to switch to a source, name each app without a *, and name no metric".to_owned());
         }
-        let is_own = |period: &HistogramPeriod| !self.enabled || period.is_of(source.map(|source| source.id));
-        // An app has one owner at a time.
-        for period in periods.iter_mut().filter(|period| period.apps == apps && !is_own(period)) {
+        // Several sources can count an app, but not beside the histograms of OTLP, which may have the same requests.
+        let is_rival = |period: &HistogramPeriod| !self.enabled || period.source.is_some() != source.is_some();
+        let had_period = periods.iter().any(|period| period.apps == apps);
+        for period in periods.iter_mut().filter(|period| period.apps == apps && is_rival(period)) {
+            period.is_automatic = false;
             period.to = Some(period.minutes().end.min(at));
         }
         periods.retain(|period| !period.minutes().is_empty());
-        let own = periods.iter().enumerate().filter(|(_, period)| period.apps == apps && is_own(period));
+        if !self.enabled {
+            let unknown = || format!("{apps:?} is not switched to histograms: use the same name or prefix as then");
+            return had_period.then_some(at..at).ok_or_else(unknown);
+        }
+        let own = periods
+            .iter()
+            .enumerate()
+            .filter(|(_, period)| period.apps == apps && period.is_of(source.map(|(id, _)| id)));
         let last = own.max_by_key(|(_, period)| period.minutes().end).map(|(place, _)| place);
-        match (last.filter(|last| periods[*last].to.is_none_or(|to| to >= at)), self.enabled) {
-            (Some(last), true) => {
+        match last.filter(|last| periods[*last].to.is_none_or(|to| to >= at)) {
+            Some(last) => {
                 let period = &mut periods[last];
                 // After an end, spans may have counted again.
                 let added = match period.to {
@@ -148,35 +161,20 @@ impl HistogramSwitch {
                 };
                 period.from = period.from.min(at);
                 period.to = None;
+                period.is_automatic = false;
                 period.source.iter_mut().for_each(|source| source.released_at = None);
                 period.metric = self.metric.clone().or(period.metric.take());
                 Ok(added)
             }
-            (None, true) if periods.len() >= HistogramPeriod::COUNT_MAX => Err(format!(
+            None if periods.len() >= HistogramPeriod::COUNT_MAX => Err(format!(
                 "a cluster can have at most {} periods: use prefixes, such as shop-*",
                 HistogramPeriod::COUNT_MAX
             )),
-            (None, true) => {
-                let (metric, bounds) = (self.metric.clone(), BucketBounds::NARROWEST);
-                periods.push(HistogramPeriod {
-                    apps: apps.to_owned(),
-                    from: at,
-                    to: None,
-                    metric,
-                    bounds,
-                    source: source.cloned(),
-                });
+            None => {
+                let others = periods.iter().filter(|period| period.apps == apps);
+                let source = source.map(|(id, name)| PeriodSource::new(id, name, at, others));
+                periods.push(HistogramPeriod { metric: self.metric.clone(), source, ..HistogramPeriod::new(apps, at) });
                 Ok(at..Minute(u32::MAX))
-            }
-            (Some(last), false) => {
-                periods[last].to = Some(at);
-                periods.retain(|period| !period.minutes().is_empty());
-                Ok(at..at)
-            }
-            // The apps are switched back already.
-            (None, false) if last.is_some() => Ok(at..at),
-            (None, false) => {
-                Err(format!("{apps:?} is not switched to histograms: use the same name or prefix as then"))
             }
         }
     }
@@ -191,6 +189,7 @@ impl From<&HistogramPeriod> for HistogramPeriodView {
             metric: period.metric.clone(),
             width: period.bounds.width(),
             source: period.source.as_ref().map(|source| source.name.clone()),
+            automatic: period.is_automatic,
         }
     }
 }
@@ -222,19 +221,19 @@ mod tests {
     }
 
     #[test]
-    fn a_switch_to_another_owner_ends_the_period_of_the_app() {
+    fn sources_count_an_app_together_but_not_beside_otlp() {
         let mut periods = Vec::new();
         let mut switch = |enabled, owner: Option<u64>, at| {
-            let source = owner.map(|id| PeriodSource::new(hourmark_model::format::SourceId(id), ""));
+            let source = owner.map(|id| (SourceId(id), ""));
             let switch = HistogramSwitch { enabled, from: None, metric: None, force: false, source: None };
-            switch.apply("shop", Minute(at), source.as_ref(), &mut periods).unwrap();
+            switch.apply("shop", Minute(at), source, &mut periods).unwrap();
             let owner = |period: &HistogramPeriod| period.source.as_ref().map(|source| source.id.0);
             Vec::from_iter(periods.iter().map(|period| (owner(period), period.from.0, period.to.map(|to| to.0))))
         };
         switch(true, None, 10);
         assert_eq!(switch(true, Some(1), 20), [(None, 10, Some(20)), (Some(1), 20, None)]);
-        assert_eq!(switch(true, Some(2), 20), [(None, 10, Some(20)), (Some(2), 20, None)]);
-        assert_eq!(switch(false, None, 30), [(None, 10, Some(20)), (Some(2), 20, Some(30))]);
-        assert_eq!(switch(true, None, 25), [(None, 10, Some(20)), (Some(2), 20, Some(25)), (None, 25, None)]);
+        assert_eq!(switch(true, Some(2), 22), [(None, 10, Some(20)), (Some(1), 20, None), (Some(2), 22, None)]);
+        assert_eq!(switch(false, None, 30)[1..], [(Some(1), 20, Some(30)), (Some(2), 22, Some(30))]);
+        assert_eq!(switch(true, None, 25)[1..], [(Some(1), 20, Some(25)), (Some(2), 22, Some(25)), (None, 25, None)]);
     }
 }

@@ -113,7 +113,7 @@ pub fn left_out_warning(source: &str, apps: &[String]) -> Option<String> {
     let further = if apps.len() > NAMED_APPS_MAX { " and further apps" } else { "" };
     (!apps.is_empty()).then(|| {
         format!(
-            "source {source} leaves out {named}{further}, because spans, events, a Collector or another source count there. To count \
+            "source {source} leaves out {named}{further}, because spans, events or histograms from OTLP count there. To count \
              an app from this source instead, run `hourmark otlp histograms --app APP --source {source}`"
         )
     })

@@ -146,6 +146,12 @@ impl RequestQuota {
         RequestQuota { account, bytes: 0, rejected_lines: AtomicU64::new(0) }
     }
 
+    /// Returns that of a further request with the same key.
+    #[must_use]
+    pub fn another(&self) -> RequestQuota {
+        RequestQuota::of(self.account.clone())
+    }
+
     /// The name of its key, if it has one.
     pub fn key_name(&self) -> Option<&str> {
         self.account.as_ref().map(|account| account.name.as_str())

@@ -113,6 +113,7 @@ pub struct GaugeCollector {
     events: Arc<Mutex<BTreeMap<u16, MinuteGauges>>>,
     sources: Arc<Mutex<BTreeMap<String, SourceGauges>>>,
     body_horizon_seconds: Arc<Mutex<Option<u64>>>,
+    points_bytes: Arc<Mutex<BTreeMap<u16, u64>>>,
     damaged_files: Arc<Mutex<u64>>,
     /// `None` while the node starts. A zero would trigger the alert for missing backups.
     last_backup_seconds: Arc<Mutex<Option<u64>>>,
@@ -149,6 +150,11 @@ impl GaugeCollector {
         *lock(&self.body_horizon_seconds) = seconds;
     }
 
+    /// Replaces the sizes of the tables of points, by partition.
+    pub fn show_points(&self, bytes: BTreeMap<u16, u64>) {
+        *lock(&self.points_bytes) = bytes;
+    }
+
     /// Replaces the Unix time of the last backup.
     pub fn show_last_backup(&self, seconds: u64) {
         *lock(&self.last_backup_seconds) = Some(seconds);
@@ -178,6 +184,7 @@ impl Collector for GaugeCollector {
         encode_partitions(&mut encoder, &figures, &health)?;
         encode_stored(&mut encoder, MINUTE_GAUGES, &lock(&self.minutes))?;
         encode_stored(&mut encoder, EVENT_GAUGES, &lock(&self.events))?;
+        encode_points(&mut encoder, &lock(&self.points_bytes))?;
         let sources = lock(&self.sources).clone();
         encode_sources(&mut encoder, &sources)
     }
@@ -215,6 +222,15 @@ fn encode_body_horizon(encoder: &mut DescriptorEncoder, seconds: u64) -> fmt::Re
         MetricType::Gauge,
     )?)?;
     Ok(())
+}
+
+fn encode_points(encoder: &mut DescriptorEncoder, sizes: &BTreeMap<u16, u64>) -> fmt::Result {
+    let help = "The size of the table with the last counted points of cumulative histograms. New processes get no room once it \
+                nears 192 MiB";
+    let mut family = encoder.encode_descriptor("points_table", help, Some(&Unit::Bytes), MetricType::Gauge)?;
+    sizes.iter().try_for_each(|(partition, bytes)| {
+        ConstGauge::new(*bytes).encode(family.encode_family(&[("partition", *partition)])?)
+    })
 }
 
 fn encode_members(encoder: &mut DescriptorEncoder, health: &HealthGauges) -> fmt::Result {

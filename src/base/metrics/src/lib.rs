@@ -425,6 +425,7 @@ mod tests {
             ..HealthGauges::default()
         });
         metrics.board.show_body_horizon(Some(0));
+        metrics.board.show_points([(0, 0)].into());
         metrics.board.show_minutes([(0, MinuteGauges { bytes: 0, start_seconds: Some(0) })].into());
         metrics.board.show_events([(0, MinuteGauges { bytes: 0, start_seconds: Some(0) })].into());
         metrics.kafka_records.add("shop", &[("read", 1)]);

@@ -121,7 +121,7 @@ pub struct Permit {
 }
 
 impl Permit {
-    /// Counts its bytes against the quota of a key as well. It must have none yet.
+    /// Counts its further bytes against the quota of a key as well. If it has some already, it must not shrink.
     pub fn within(mut self, allowance: RequestQuota) -> Permit {
         self.allowance = allowance;
         self

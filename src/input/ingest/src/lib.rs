@@ -36,6 +36,6 @@ pub use buffers::POOLED_BYTES_MIN;
 pub use hourmark_readers::KeptFields;
 pub use intake::{BodyHash, Error, Intake, Receipt, Settings, Source, Submission};
 pub use lane::Lane;
-pub use log::{AppendError, Confirmation, EventLog};
+pub use log::{AppendError, Confirmation, EventLog, Replica};
 pub use pace::until_paced_reading;
 pub use request::{BatchTooLarge, PartitionEvents, Request};

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use cluster_base::PartitionId;
 use hourmark_auth::KnownApps;
 use hourmark_model::domain::{CLOCK_AHEAD_MAX_MS, Expiry, RouteTemplates};
+use hourmark_model::format::Address;
 use hourmark_readers::KeptFields;
 use std::sync::Arc;
 use tokio::time::Instant;
@@ -43,11 +44,22 @@ pub trait EventLog: Send + Sync + 'static {
     /// Returns whether the cluster stores outgoing calls.
     fn stores_calls(&self) -> bool;
 
-    /// Returns whether all nodes can store lost requests.
-    fn stores_losses(&self) -> bool;
+    /// Returns whether all nodes run this release, and so can store lost requests and points.
+    fn is_upgraded(&self) -> bool;
 
     /// Returns whether new requests name their apps `ENVIRONMENT/APP`.
     fn splits_environments(&self) -> bool;
+
+    /// Returns the stored points of some addresses of a partition. They are empty for a new address, and `None` if it has no room.
+    ///
+    /// If the points are large, it returns only those of the first addresses. They may be outdated, which a write from them will show.
+    async fn points(
+        &self,
+        partition: PartitionId,
+        replica: Replica,
+        addresses: &[Address],
+        deadline: Instant,
+    ) -> Result<Vec<Option<Bytes>>, AppendError>;
 
     /// Appends an entry at the partition's leader, on whichever node, and returns the response of the state machine
     /// ([`hourmark_model::domain::DedupResults`], postcard).
@@ -61,6 +73,15 @@ pub trait EventLog: Send + Sync + 'static {
         entry: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, AppendError>;
+}
+
+/// Whom to ask for stored points.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Replica {
+    /// This node's, if it has one. It needs no round trip.
+    Nearest,
+    /// The one that is least likely to be behind.
+    Leader,
 }
 
 /// How sure a node is that it has the cluster's current settings, from least to most. The settings decide what a write means.

@@ -1,7 +1,7 @@
 //! The requests that one export, or one batch of a source, loses although their app counts from histograms. Pure.
 //!
 //! Usually one replica of many has a wrong setting, so a loss keeps its instance and its [`Flaw`]. Its number of requests is an upper
-//! bound: a cumulative point, for example, repeats the requests of the points before it.
+//! bound: the first point of an old process, for example, may have requests that have counted before.
 
 use crate::histograms::Flaw;
 use crate::instance::Instance;
@@ -17,7 +17,7 @@ pub const UNKNOWN_MINUTE: Minute = Minute(u32::MAX - 1);
 /// The requests of a point that touches more minutes count in its last one. Senders export at least once a minute by default.
 const SPREAD_MINUTES_MAX: u32 = 8;
 
-/// Further losses are merged by app and flaw, because each takes a row of a batch. The 2,048 points of a source's batch never reach this.
+/// Further losses are merged by app and flaw, because each takes a row of a batch.
 const LOSSES_MAX: usize = 16_384;
 
 /// The memory of a loss while it is collected and encoded.

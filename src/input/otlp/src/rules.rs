@@ -37,6 +37,8 @@ pub struct Rules {
     pub cluster: Arc<OtlpSettings>,
     /// Whether the cluster names apps `ENVIRONMENT/APP`. Its sampling rates apply to that name.
     pub splits_environments: bool,
+    /// Whether all nodes can store the points of cumulative histograms.
+    pub stores_points: bool,
     /// Whether the sender pauses between its exports, so that a later response does not slow it down.
     pub is_periodic: bool,
 }

@@ -1,10 +1,12 @@
 //! The three kinds of queries that a source sends. None of them lets the server compute anything from the histograms.
 
-use crate::response::{self, Error, Response, Series};
-use crate::rules;
+use crate::error::Error;
+use crate::labels::Labels;
+use crate::response::{self, Response, Series};
+use crate::scrapes::{START_TIME, SUFFIXES, UP};
 use async_trait::async_trait;
 use cluster_base::environment::Tasks;
-use hourmark_model::domain::MS_PER_HOUR;
+use hourmark_model::domain::{MS_PER_HOUR, MS_PER_MINUTE};
 use hourmark_model::format::PrometheusSelection;
 use hourmark_otlp::histograms::unit_ns;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,7 +35,16 @@ pub const BUCKET_SUFFIXES: [&str; 2] = ["", "_bucket"];
 const JOBS_MAX: usize = 50;
 
 /// A query that is too large is halved down to this length.
-pub const RANGE_MS_MIN: u64 = 2000;
+const RANGE_MS_MIN: u64 = 2000;
+
+/// The most samples that the parts of a divided query may have together. They take about 100 MB.
+const DIVIDED_SAMPLES_MAX: usize = 4_000_000;
+
+/// A scrape has the time at which it began, and becomes visible when it has ended. Its default timeout is 10 seconds.
+const SETTLE_MS: u64 = 15_000;
+
+/// How long a target without a new scrape holds the source back.
+const HOLD_MS_MAX: u64 = 2 * MS_PER_MINUTE;
 
 /// Thanos would otherwise mix the samples of replicas, and both it and VictoriaMetrics would hide failures. Other servers ignore these.
 const PARAMETERS: [(&str, &str); 4] =
@@ -47,7 +58,7 @@ pub trait Transport: Send + Sync + 'static {
 }
 
 /// The values that some labels may have.
-pub type Choices<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
+type Choices<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
 
 /// One server, and what a source reads from it.
 pub struct Api {
@@ -101,7 +112,9 @@ impl Api {
         Ok(metrics.filter(is_suggested).map(str::to_owned).collect())
     }
 
-    /// Returns the time before which all scrapes are visible; `None` if the server has no current target.
+    /// Returns the time before which the scrapes of all current targets are visible; `None` if the server has no such target.
+    ///
+    /// The node's clock must not decide, because a server can be behind, or can receive its samples late.
     pub(crate) async fn complete_until(&self, now_ms: u64) -> Result<Option<u64>, Error> {
         let jobs = Vec::from_iter(self.histogram_jobs(&(now_ms.saturating_sub(MS_PER_HOUR)..now_ms)).await?);
         let mut newest_ms = Vec::new();
@@ -112,28 +125,40 @@ impl Api {
         if newest_ms.is_empty() {
             newest_ms = self.newest_scrapes(&Choices::new()).await?;
         }
-        Ok(rules::complete_until(&newest_ms))
+        let latest_ms = newest_ms.iter().copied().max().unwrap_or(0);
+        let oldest_ms = newest_ms.into_iter().filter(|time_ms| time_ms + HOLD_MS_MAX >= latest_ms).min();
+        Ok(oldest_ms.map(|time_ms| time_ms.saturating_sub(SETTLE_MS)))
     }
 
-    /// Returns the series that describe the scrapes of some jobs, for all instances or for some.
-    pub(crate) async fn target_samples(
-        &self,
-        jobs: &BTreeSet<String>,
-        instances: Option<&[&str]>,
-        times_ms: &Range<u64>,
-    ) -> Result<Vec<Series>, Error> {
-        let names = ["up", "process_start_time_seconds"].map(str::to_owned);
+    /// Returns some of the series that describe the scrapes of the jobs with histograms.
+    pub(crate) async fn target_samples(&self, names: &[&str], times_ms: &Range<u64>) -> Result<Vec<Series>, Error> {
+        let names = Vec::from_iter(names.iter().map(|name| (*name).to_owned()));
         let mut all = Vec::new();
-        for jobs in Vec::from_iter(jobs.iter().cloned()).chunks(JOBS_MAX) {
-            let mut choices = of_jobs(jobs);
-            choices.extend(instances.map(|instances| ("instance", instances.iter().copied().collect())));
-            all.extend(self.samples_in_parts(&names, &choices, times_ms).await?);
+        for jobs in Vec::from_iter(self.histogram_jobs(times_ms).await?).chunks(JOBS_MAX) {
+            all.extend(self.samples_in_parts(&names, &of_jobs(jobs), times_ms).await?);
         }
         Ok(all)
     }
 
+    /// Returns the histograms of some targets, and perhaps of others. One query also has the series that describe their scrapes, because a
+    /// second one could reach another replica. `may_divide` allows several queries for parts of the time.
+    pub(crate) async fn scrape_samples(
+        &self,
+        targets: &[&Labels],
+        times_ms: &Range<u64>,
+        may_divide: bool,
+    ) -> Result<Vec<Series>, Error> {
+        let names = [[UP, START_TIME].map(str::to_owned).into(), self.names(&SUFFIXES)].concat();
+        let choices =
+            ["job", "instance"].map(|name| (name, targets.iter().map(|target| target.get(name)).collect())).into();
+        match may_divide {
+            true => self.samples_in_parts(&names, &choices, times_ms).await,
+            false => self.samples(&names, &choices, times_ms).await,
+        }
+    }
+
     /// Like [`Api::samples`], but halves a time range that is too large. A series then appears once for each part.
-    pub(crate) async fn samples_in_parts(
+    async fn samples_in_parts(
         &self,
         names: &[String],
         choices: &Choices<'_>,
@@ -149,12 +174,17 @@ impl Api {
                 }
                 outcome => all.extend(outcome?),
             }
+            if all.iter().map(Series::samples).sum::<usize>() > DIVIDED_SAMPLES_MAX {
+                return Err(Error::TooLarge(
+                    "the targets have too many samples; divide them among sources with --select".to_owned(),
+                ));
+            }
         }
         Ok(all)
     }
 
     /// Returns the raw samples of the series with these names.
-    pub(crate) async fn samples(
+    async fn samples(
         &self,
         names: &[String],
         choices: &Choices<'_>,
@@ -179,7 +209,7 @@ impl Api {
     }
 
     async fn newest_scrapes(&self, choices: &Choices<'_>) -> Result<Vec<u64>, Error> {
-        let up = self.selector(&["up".to_owned()], choices);
+        let up = self.selector(&[UP.to_owned()], choices);
         // In VictoriaMetrics, `timestamp` alone also returns the targets that are gone.
         self.get("query", &[("query", &format!("timestamp({up}) and {up}"))], response::times).await
     }
@@ -192,7 +222,7 @@ impl Api {
     ) -> Result<T, Error> {
         let query =
             form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).extend_pairs(PARAMETERS).finish();
-        let response = self.transport.get(path, &query).await.map_err(Error::Failed)?;
+        let response = self.transport.get(path, &query).await.map_err(Error::Server)?;
         self.compute(move || parse(&response::body(response)?)).await
     }
 

@@ -1,34 +1,35 @@
 //! Reads the request histograms of a Prometheus server into the log, so that each request counts once.
 //!
 //! ```text
-//!  api, response ─▶ scrapes ─────────▶ rules ──────────────▶ events ─────────▶ hourmark_pull
-//!  raw samples of   the histograms of  the new requests of   batches, for the  commits them with
-//!  a time range     each scrape        each scrape: points   apps it owns      the range's end
+//!  pages, api, response ─▶ scrapes ─────────▶ samples ──────────────▶ hourmark_otlp::histograms::Counting
+//!  raw samples of some     the histograms of  which of them count,    subtracts the last counted points, and
+//!  instances               each scrape        and for which app       stores the new ones with the events
 //! ```
 //!
-//! Start at [`Reader::run`], or at `rules` for what counts. `range` asks for the samples that the rules need. A reader remembers nothing
-//! about any series, because Prometheus has the previous sample of each.
-//! `docs/internals/decisions/0043-pair-the-scrapes-of-prometheus.md` has the argument.
+//! Start at [`Reader::run`]. Reading a scrape twice does no harm, and a missed one is made up for by the next. So a source's position is
+//! only a bookmark. `docs/internals/decisions/0043-read-raw-samples-from-prometheus.md` has the alternatives.
 
 mod api;
-mod events;
+mod error;
 mod histogram;
 mod labels;
-mod ownership;
-mod point;
+mod pages;
+mod periods;
+mod position;
 mod preview;
 mod progress;
-mod range;
 mod reader;
 mod response;
-mod rules;
+mod samples;
 mod scrapes;
 #[cfg(test)]
 mod tests;
+mod twins;
 
 pub use api::{Api, Transport};
-pub use ownership::{Host, Periods, release};
-pub use point::{HISTORY, LIVE, offset_at, time_of};
+pub use error::Error;
+pub use periods::{Host, Periods, release};
+pub use position::{HISTORY, LIVE, offset_at, positions, time_of};
 pub use preview::{Preview, preview};
 pub use progress::Progress;
 pub use reader::Reader;

@@ -1,17 +1,19 @@
 //! Shows what a source would count, and says why it cannot read some jobs. Stores nothing.
 
 use crate::api::{Api, BUCKET_SUFFIXES};
-use crate::labels::{APP, Labels, is_plain, resource};
-use crate::ownership::{self, Host};
-use crate::range::{self, INSTANCES_MAX, LOOK_BACK_MS};
-use crate::response::Error;
-use crate::rules::{self, MASK_MS_MAX, Pair, Scrape};
-use crate::scrapes::{Scraped, Targets, as_point};
+use crate::error::Error;
+use crate::labels::{APP, Labels, is_plain};
+use crate::pages::INSTANCES_MAX;
+use crate::periods::{self, Host};
+use crate::position::{offset_at, time_of};
+use crate::samples::{LOOK_BACK_MS, Naming};
+use crate::scrapes::{START_TIME, Target, Targets, UP, as_point, assemble};
+use crate::twins::{self, OVERLAP_MS};
 use hourmark_admin_api::{PrometheusApp, left_out_warning};
-use hourmark_model::domain::{EventTime, MS_PER_HOUR};
+use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};
 use hourmark_model::format::PrometheusSource;
 use hourmark_otlp::Rules;
-use hourmark_otlp::histograms::{scraped_instance, unit_ns};
+use hourmark_otlp::histograms::unit_ns;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
@@ -42,11 +44,20 @@ pub struct Preview {
     pub warnings: Vec<String>,
 }
 
+/// The targets of one job and app.
+#[derive(Default)]
+struct Service<'a> {
+    /// The most recently scraped one first.
+    targets: Vec<(&'a Labels, &'a Target)>,
+    /// Whether the start time of each is also that of a target which sorts before it.
+    may_repeat: bool,
+}
+
 /// What the sampled scrapes show of an app.
 #[derive(Default)]
 struct Seen {
     metric: String,
-    instances: usize,
+    instances: BTreeSet<String>,
     routes: BTreeSet<String>,
     has_unknown_outcome: bool,
     flaw: Option<String>,
@@ -59,48 +70,55 @@ pub async fn preview(
     name: &str,
     source: &PrometheusSource,
     now: EventTime,
-) -> Result<Preview, String> {
+) -> Result<Preview, Error> {
     let deadline = Instant::now() + SAMPLING_TIME_MAX;
     let age_ms = now.0.saturating_sub(source.since.start().0).clamp(JOBS_AGE_MS.start, JOBS_AGE_MS.end);
     let warnings = check_jobs(api, &(now.0.saturating_sub(age_ms)..now.0)).await?;
     let mut preview = Preview { warnings, ..Preview::default() };
     let rules = Rules { splits_environments: source.selection.splits_environments, ..host.rules() };
     let app_label = source.selection.app_label.as_deref();
-    let app_of = |target: &Labels, own: &Labels| Some(scraped_instance(&resource(target, own, app_label), &rules)?.app);
+    let naming = Naming { rules, metrics: api.metrics.clone(), app_label: app_label.map(str::to_owned) };
 
     // The node's clock may be behind the server's.
-    let targets = range::targets(api, None, &(now.0.saturating_sub(LOOK_BACK_MS)..now.0 + MASK_MS_MAX)).await?;
-    let services = preview.services(&targets, |target| app_of(target, &Labels::default()).unwrap_or_default());
+    let series =
+        api.target_samples(&[UP, START_TIME], &(now.0.saturating_sub(LOOK_BACK_MS)..now.0 + 2 * OVERLAP_MS)).await?;
+    let targets = api.compute(move || Targets::new(&series)).await;
+    let services = preview.services(&targets, &naming);
     let mut seen: BTreeMap<String, Seen> = BTreeMap::new();
+    let mut repeating = BTreeSet::new();
     let mut has_app_label = false;
     let mut sampled = 0;
-    for page in Vec::from_iter(services.values().take(SAMPLED_MAX)).chunks(INSTANCES_MAX / 5) {
-        let scrapes = Vec::from_iter(page.iter().map(|pairs| &pairs[0].scrape));
-        let series = match timeout_at(deadline, range::histogram_samples(api, &scrapes)).await {
+    for page in Vec::from_iter(services.iter().take(SAMPLED_MAX)).chunks(INSTANCES_MAX / 5) {
+        let newest = || page.iter().map(|(_, service)| service.targets[0]);
+        let with_twins =
+            Vec::from_iter(newest().flat_map(|(target, _)| targets.by_instance[target.get("instance")].keys()));
+        let times_ms = || newest().map(|(_, target)| target.last_ms);
+        let times_ms = times_ms().min().unwrap_or(0).saturating_sub(OVERLAP_MS)..times_ms().max().unwrap_or(0) + 1;
+        let series = match timeout_at(deadline, api.scrape_samples(&with_twins, &times_ms, false)).await {
             Err(_) => break,
             // The reader would divide such a query.
             Ok(Err(Error::TooLarge(_))) => continue,
             Ok(series) => series?,
         };
         sampled += page.len();
-        let (known, metrics) = (targets.clone(), api.metrics.clone());
-        let scraped = api.compute(move || Scraped::default().with(series, &known, &metrics)).await;
-        for pairs in page {
-            let target = &pairs[0].scrape.target;
-            let histograms = scraped.step(&pairs[0], &api.metrics).new;
-            if histograms.is_empty() && scraped.has_target(target) {
-                preview.warnings.push(format!(
-                    "the samples of job {:?} lack the time of their scrape, and may not count: set honor_timestamps to false",
-                    target.get("job")
-                ));
+        let own = naming.clone();
+        let scrapes =
+            api.compute(move || twins::mask(&assemble(series, &own.metrics), |scrape| own.first_app(scrape))).await;
+        for (key, service) in page {
+            let Some(scrape) = scrapes.iter().rfind(|scrape| scrape.target == *service.targets[0].0) else { continue };
+            if scrape.is_masked && service.may_repeat {
+                repeating.insert(*key);
+                continue;
             }
-            let mut apps = BTreeSet::new();
-            for (key, histogram) in histograms {
-                has_app_label |= target.pairs().chain(key.labels.as_exposed()).any(|(name, _)| Some(name) == app_label);
-                let Some(app) = app_of(target, &key.labels) else { continue };
+            for (key, histogram) in scrape.histograms.iter() {
+                has_app_label |=
+                    scrape.target.pairs().chain(key.labels.as_exposed()).any(|(name, _)| Some(name) == app_label);
+                let Some(instance) = naming.instance(&scrape.target, &key.labels) else { continue };
                 let point = as_point(key, histogram, &api.metrics);
-                let own = seen.entry(app.clone()).or_default();
-                own.instances += if apps.insert(app) { pairs.len() } else { 0 };
+                let own = seen.entry(instance.app).or_default();
+                if !own.instances.contains(scrape.target.get("instance")) {
+                    own.instances.extend(service.targets.iter().map(|(target, _)| target.get("instance").to_owned()));
+                }
                 point.metric.clone_into(&mut own.metric);
                 own.routes.extend(point.route());
                 own.has_unknown_outcome |= !point.has_outcome();
@@ -108,6 +126,10 @@ pub async fn preview(
             }
         }
     }
+    // Such a job's app would get only the requests of the gaps in the other job's scrapes.
+    let is_repeated = |job: &String| services.keys().all(|service| service.0 != *job || repeating.contains(service));
+    preview.repeated_jobs = repeating.iter().map(|(job, _)| job.clone()).filter(is_repeated).collect();
+    preview.warnings.extend(preview.repeated_jobs.iter().map(|job| explain_repeated(job)));
     preview.is_complete = sampled == services.len();
     if !preview.is_complete {
         preview
@@ -115,18 +137,17 @@ pub async fn preview(
             .push(format!("the preview has only {sampled} of {} services; the source reads all", services.len()));
     }
     if let Some(label) = app_label.filter(|_| preview.is_complete && !has_app_label && !seen.is_empty()) {
-        return Err(format!(
-            "no request histogram has the label {label:?}: give --app the name of a label, such as job"
-        ));
+        let why = format!("no request histogram has the label {label:?}: give --app the name of a label, such as job");
+        return Err(Error::Selection(why));
     }
-    preview.describe(host, name, source, seen).await?;
+    preview.describe(host, (name, source), Minute::at(now), seen).await?;
     Ok(preview)
 }
 
 /// Returns the jobs whose histograms can be read, and advice for the others.
 pub async fn usable_jobs(api: &Api, times_ms: &Range<u64>) -> Result<(BTreeSet<String>, Vec<String>), Error> {
     let with_buckets = api.histogram_jobs(times_ms).await?;
-    let scraped = api.jobs(&["up".to_owned()], times_ms).await?;
+    let scraped = api.jobs(&[UP.to_owned()], times_ms).await?;
     // In Kubernetes, one job has many apps.
     let mut summaries = BTreeMap::new();
     for label in APP.iter().copied().chain(api.selection.app_label.as_deref().filter(|label| is_plain(label))) {
@@ -159,7 +180,7 @@ pub fn explain_repeated(job: &str) -> String {
 }
 
 /// Returns the advice for the jobs that cannot be read. Fails if that is all of them.
-async fn check_jobs(api: &Api, times_ms: &Range<u64>) -> Result<Vec<String>, String> {
+async fn check_jobs(api: &Api, times_ms: &Range<u64>) -> Result<Vec<String>, Error> {
     let (jobs, mut advice) = usable_jobs(api, times_ms).await?;
     let names = api.metrics.join(", ");
     let mut others = api.other_metrics(times_ms).await.unwrap_or_default();
@@ -175,40 +196,29 @@ async fn check_jobs(api: &Api, times_ms: &Range<u64>) -> Result<Vec<String>, Str
         let has_unit = api.metrics.iter().all(|metric| unit_ns(metric, "").is_some());
         let no_unit =
             || format!("the unit of {names} is unknown: its name needs one, such as _seconds or _milliseconds");
-        return has_unit.then_some(advice).ok_or_else(no_unit);
+        return has_unit.then_some(advice).ok_or_else(no_unit).map_err(Error::Selection);
     }
     let selected = if api.selection.matchers.is_some() { " that --select matches" } else { "" };
     let advice = if advice.is_empty() { "name yours with --metric".to_owned() } else { advice.join("; ") };
-    Err(format!("Prometheus has no usable histogram{selected} with one of the names {names}; {advice}"))
+    Err(Error::Selection(format!(
+        "Prometheus has no usable histogram{selected} with one of the names {names}; {advice}"
+    )))
 }
 
 impl Preview {
-    /// Returns the newest counted scrape of each target, by job and app. Notes the targets that repeat others.
-    fn services(
-        &mut self,
-        targets: &Targets,
-        app_of: impl Fn(&Labels) -> String,
-    ) -> BTreeMap<(String, String), Vec<Pair>> {
-        let mut services: BTreeMap<(String, String), Vec<Pair>> = BTreeMap::new();
-        let mut masked = BTreeSet::new();
-        let service_of = |scrape: &Scrape| (scrape.target.get("job").to_owned(), app_of(&scrape.target));
-        for (instance, scrapes) in &targets.scrapes {
-            let pairs = rules::pair(scrapes);
-            let newest = BTreeMap::from_iter(scrapes.iter().map(|scrape| (&scrape.target, scrape)));
+    /// Returns the targets that have answered, by job and app.
+    fn services<'a>(&mut self, targets: &'a Targets, naming: &Naming) -> BTreeMap<(String, String), Service<'a>> {
+        let mut services: BTreeMap<(String, String), Service<'a>> = BTreeMap::new();
+        for (instance, of_instance) in &targets.by_instance {
+            let mut starts_ms = BTreeSet::new();
             let mut jobs_without_start = BTreeSet::new();
-            for scrape in newest.into_values() {
-                // A job that was just renamed is also masked for a while, but only by scrapes from before its first one.
-                let first = scrapes.iter().find(|other| other.target == scrape.target);
-                let has_rival = pairs.last().is_some_and(|pair| Some(&pair.scrape) > first);
-                if has_rival && pairs.iter().all(|pair| pair.scrape != *scrape) {
-                    masked.insert(service_of(scrape));
-                } else {
-                    services
-                        .entry(service_of(scrape))
-                        .or_default()
-                        .push(Pair { previous: None, scrape: scrape.clone() });
-                }
-                jobs_without_start.extend(scrape.start_ms.is_none().then(|| scrape.target.get("job")));
+            for (labels, target) in of_instance.iter().filter(|(_, target)| target.is_up()) {
+                let app = naming.instance(labels, &Labels::default()).map(|instance| instance.app).unwrap_or_default();
+                let service = services.entry((labels.get("job").to_owned(), app)).or_default();
+                let may_repeat = target.start_ms().is_some_and(|start_ms| !starts_ms.insert(start_ms));
+                service.may_repeat = may_repeat && (service.may_repeat || service.targets.is_empty());
+                service.targets.push((labels, target));
+                jobs_without_start.extend(target.start_ms().is_none().then(|| labels.get("job")));
             }
             if jobs_without_start.len() > 1 && self.warnings.len() < NAMED_MAX {
                 self.warnings.push(format!(
@@ -217,15 +227,9 @@ impl Preview {
                 ));
             }
         }
-        // Such a job's app would get only the requests of the gaps in the other job's scrapes.
-        let is_repeated =
-            |(job, app): &(String, String)| services.keys().all(|(other, name)| other != job && name != app);
-        self.repeated_jobs = masked.iter().filter(|service| is_repeated(service)).map(|(job, _)| job.clone()).collect();
-        self.warnings.extend(self.repeated_jobs.iter().map(|job| explain_repeated(job)));
-
-        for ((_, app), pairs) in &mut services {
-            pairs.sort_by_key(|pair| std::cmp::Reverse(pair.scrape.time_ms));
-            let namespaces = BTreeSet::from_iter(pairs.iter().map(|pair| pair.scrape.target.get("namespace")));
+        for ((_, app), service) in &mut services {
+            service.targets.sort_by_key(|(_, target)| std::cmp::Reverse(target.last_ms));
+            let namespaces = BTreeSet::from_iter(service.targets.iter().map(|(labels, _)| labels.get("namespace")));
             self.warnings.extend((namespaces.len() > 1).then(|| {
                 format!("{app:?} combines the namespaces {namespaces:?}. To read one of them, add --select 'namespace=\"NAME\"'")
             }));
@@ -236,11 +240,11 @@ impl Preview {
     async fn describe(
         &mut self,
         host: &dyn Host,
-        name: &str,
-        source: &PrometheusSource,
+        (name, source): (&str, &PrometheusSource),
+        now: Minute,
         seen: BTreeMap<String, Seen>,
-    ) -> Result<(), String> {
-        let free = ownership::free_apps(host, seen.keys().cloned().collect(), source.since).await?;
+    ) -> Result<(), Error> {
+        let free = periods::free_apps(host, seen.keys().cloned().collect(), source.since).await?;
         let settings = host.rules().cluster;
         if seen.is_empty() && self.is_complete {
             self.warnings.push("no target has shown a request histogram in the last six minutes".to_owned());
@@ -249,7 +253,7 @@ impl Preview {
             let is_own =
                 settings.histograms_of(&app_id).any(|period| period.is_of(Some(source.id)) && period.to.is_none());
             let counted = is_own
-                || (free.contains_key(&app_id) && !ownership::has_claimed(&settings.histograms, source.id, &app_id));
+                || (free.contains_key(&app_id) && !periods::has_claimed(&settings.histograms, source.id, &app_id));
             if counted {
                 self.warnings
                     .extend(flaw.map(|flaw| format!("some requests of {app_id:?} cannot count, because {flaw}")));
@@ -257,7 +261,16 @@ impl Preview {
                     format!("the errors of {app_id:?} are unknown, because its histogram has no status: give it a label `status`")
                 }));
             }
-            self.apps.push(PrometheusApp { app_id, metric, instances, routes: routes.len(), counted });
+            if counted && !is_own && !free[&app_id].is_erased() {
+                let read =
+                    periods::counted_without_points(&Vec::from_iter(settings.histograms_of(&app_id)), source.id, now);
+                let end =
+                    read.iter().map(|offsets| offsets.end).max().filter(|end| *end > offset_at(source.since.start()));
+                self.warnings.extend(end.map(|end| {
+                    format!("until {}, {app_id:?} gets only the times that no other source has read, so that nothing counts twice", time_of(end))
+                }));
+            }
+            self.apps.push(PrometheusApp { app_id, metric, instances: instances.len(), routes: routes.len(), counted });
         }
         let left_out = Vec::from_iter(self.apps.iter().filter(|app| !app.counted).map(|app| app.app_id.clone()));
         self.warnings.extend(left_out_warning(name, &left_out));

@@ -1,7 +1,6 @@
 //! How far a reader is, and what it has not counted.
 
-use crate::events::Skipped;
-use crate::point::{HISTORY, LIVE, time_of};
+use crate::position::{HISTORY, LIVE, time_of};
 use hourmark_admin_api::{PrometheusStatus, SkippedRequests};
 use hourmark_model::domain::{EventTime, Minute};
 use hourmark_model::format::{PrometheusSource, TopicOffsets};
@@ -23,7 +22,7 @@ pub struct Progress {
     pub accepted: u64,
     /// The requests that it has skipped.
     pub rejected: u64,
-    /// The offsets that all partitions have. A topic partition is missing until they are loaded.
+    /// The position of each track, once it is loaded.
     pub offsets: TopicOffsets,
     /// The skipped requests by app and reason.
     pub skipped: BTreeMap<(String, String), u64>,
@@ -51,6 +50,14 @@ impl Progress {
         Some(Minute::at(time_of(*self.offsets.get(&HISTORY)?)).max(source.since)..source.live_from)
     }
 
+    /// Returns the first minute whose scrapes a source has not read yet.
+    pub(crate) fn first_unread(&self, source: &PrometheusSource) -> Minute {
+        match self.unread_history(source) {
+            Some(unread) if unread.is_empty() => self.read_until().map_or(source.live_from, Minute::at),
+            unread => unread.map_or(source.since, |unread| unread.start),
+        }
+    }
+
     /// Returns what the API shows of it.
     pub fn status(&self, source: &PrometheusSource, now: EventTime) -> PrometheusStatus {
         let skipped = self.skipped.iter().map(|((app, reason), requests)| SkippedRequests {
@@ -68,7 +75,7 @@ impl Progress {
         }
     }
 
-    pub(crate) fn note_skipped(&mut self, Skipped { app, reason, requests }: Skipped) {
+    pub(crate) fn note_skipped(&mut self, app: String, reason: String, requests: u64) {
         self.rejected = self.rejected.saturating_add(requests);
         let key = (app, reason);
         if self.skipped.len() < SKIPPED_MAX || self.skipped.contains_key(&key) {

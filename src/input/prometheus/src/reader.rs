@@ -1,26 +1,30 @@
 //! The two loops that read one source: one follows new scrapes, and one imports the history.
 //!
-//! Each has offsets of its own, so that live data never waits for history. After each range, a loop pauses for as long as the range took,
-//! and so keeps the server busy for at most half of the time.
+//! Each has a position of its own, so that live data never waits for history. After each range, a loop pauses for as long as the range
+//! took, and so keeps the server busy for at most half of the time.
 
 use crate::api::Api;
-use crate::events::{Chunk, Converter};
-use crate::ownership::{self, Host};
-use crate::point::{HISTORY, LIVE, Point, offset_at, time_of};
+use crate::error::Error;
+use crate::labels::Labels;
+use crate::pages::{Fetched, Pages, Size, samples_in};
+use crate::periods::{self, Claimant, Host};
+use crate::position::{HISTORY, LIVE, bookmark_of, offset_at, time_of};
 use crate::preview::{explain_repeated, usable_jobs};
 use crate::progress::Progress;
-use crate::range::{self, Size};
+use crate::response::Series;
+use crate::samples::{self, LOOK_BACK_MS, Naming, Page};
+use crate::scrapes::assemble;
+use crate::twins::{self, OVERLAP_MS};
 use cluster_base::environment::{Backoff, lock};
-use cluster_base::planted;
-use futures::FutureExt as _;
 use futures::future::try_join;
+use futures::{FutureExt as _, TryFutureExt as _};
 use hourmark_ingest::Confirmation;
-use hourmark_model::domain::{EventTime, MS_PER_HOUR, PeriodSource};
+use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};
 use hourmark_model::format::{PrometheusSource, RecordOrigin};
-use hourmark_otlp::Rules;
-use hourmark_pull::{
-    Crashed, Cursor, Destination, Health, Offsets, Parts, RangeWriter, Retries, StoredOffsets, requests_in,
-};
+use hourmark_otlp::histograms::{Counting, Flaw, Skipped};
+use hourmark_otlp::{Losses, Rules, Unreported};
+use hourmark_pull::{Crashed, Cursor, Health, Offsets, Parts, RangeWriter, Retries, StoredOffsets};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -37,11 +41,11 @@ const RETRY_WAIT_MIN: Duration = Duration::from_secs(1);
 /// A time without any histogram is passed in steps of this length.
 const EMPTY_STEP_MS: u64 = 24 * MS_PER_HOUR;
 
-/// The points of a batch, unless that would be too large.
-const CHUNK_POINTS: usize = 2048;
+/// The memory of a sample while its page is counted.
+const SAMPLE_BYTES: usize = 48;
 
-const NO_TARGETS: &str =
-    "Prometheus has no current targets. Check that it scrapes, and that --select names labels of the series `up`";
+const INVALID_APP: &str =
+    "the name of their app is too long, or has a control character; choose another label with --app";
 
 /// The reader of one source.
 pub struct Reader {
@@ -59,7 +63,7 @@ pub struct Reader {
 
 /// One of the two loops.
 struct Track {
-    topic_partition: i32,
+    number: i32,
     /// The time before which it reads.
     end: EventTime,
     retries: Retries,
@@ -76,9 +80,9 @@ impl Reader {
         writer: Arc<RangeWriter>,
         stored: Arc<dyn StoredOffsets>,
     ) -> Reader {
-        let track = |topic_partition, end| {
+        let track = |number, end| {
             let retries = Retries::new(name, &writer.environment, Backoff::new(RETRY_WAIT_MIN, POLL_INTERVAL));
-            Track { topic_partition, end, retries, size: Mutex::default() }
+            Track { number, end, retries, size: Mutex::default() }
         };
         Reader {
             name: name.to_owned(),
@@ -111,7 +115,7 @@ impl Reader {
         let mut progress =
             Progress { is_running: is_running && error.is_none(), error, ..lock(&self.progress).clone() };
         let settings = self.host.rules().cluster;
-        progress.left_out.retain(|app| !ownership::has_claimed(&settings.histograms, self.definition.id, app));
+        progress.left_out.retain(|app| !periods::has_claimed(&settings.histograms, self.definition.id, app));
         progress
     }
 
@@ -127,35 +131,54 @@ impl Reader {
     }
 
     async fn follow(&self, track: &Track) -> Result<(), Crashed> {
-        let offset = || Vec::from_iter(lock(&self.progress).offsets.get(&track.topic_partition).copied());
-        track.retries.run(|| self.read(track).boxed(), offset).await
+        let offset = || Vec::from_iter(lock(&self.progress).offsets.get(&track.number).copied());
+        track.retries.run(|| self.read(track).map_err(|error| error.to_string()).boxed(), offset).await
     }
 
-    /// Reads from the stored offsets to the end of the track. After an error, it starts over.
-    async fn read(&self, track: &Track) -> Result<(), String> {
-        let mut offsets = self.cursor.load(&self.definition.start, &self.definition.counted).await?;
+    /// Reads from the stored position to the end of the track. After an error, it starts over.
+    async fn read(&self, track: &Track) -> Result<(), Error> {
+        let mut offsets =
+            self.cursor.load(&self.definition.start, &self.definition.counted).await.map_err(Error::Cluster)?;
+        offsets.raise_start(bookmark_of(track.number), offsets.wanted(track.number).start);
+        let (source, slots) = (self.definition.clone(), self.writer.log.slots());
+        let loaded = Arc::new(samples::Track { source, number: track.number, offsets: offsets.clone(), slots });
         let mut complete = EventTime(0);
+        let mut overlap_ms = LOOK_BACK_MS;
         let mut advised: Option<Instant> = None;
         loop {
-            let wanted = self.note_offsets(track, &offsets);
+            let wanted = self.note_position(track, &offsets);
             if time_of(wanted.start) >= track.end {
                 track.retries.note_success();
                 return Ok(());
+            }
+            if !self.writer.intake.stores_points() {
+                return Err(Error::Upgrading);
             }
             let began = Instant::now();
             if time_of(wanted.start) >= complete {
                 complete = self.complete_until(track).await?;
             }
             let wanted = wanted.start..wanted.end.min(offset_at(complete));
-            if !wanted.is_empty() {
-                self.read_range(track, wanted, &mut offsets).await?;
+            if !wanted.is_empty()
+                && let Some(end) = self.read_range(track, &loaded, wanted, overlap_ms).await?
+            {
+                let mut parts = Parts::new();
+                self.cursor.advance(
+                    &mut offsets,
+                    (bookmark_of(track.number), end),
+                    RecordOrigin::default(),
+                    &Vec::new(),
+                    &mut parts,
+                );
+                self.writer.commit(parts).await.map_err(Error::Cluster)?;
+                overlap_ms = OVERLAP_MS;
             }
-            if track.topic_partition == LIVE && advised.is_none_or(|time| time.elapsed() >= ADVICE_INTERVAL) {
+            let reached = time_of(self.note_position(track, &offsets).start);
+            if track.number == LIVE && advised.is_none_or(|time| time.elapsed() >= ADVICE_INTERVAL) {
                 self.advise().await;
                 advised = Some(Instant::now());
             }
             track.retries.note_success();
-            let reached = time_of(self.note_offsets(track, &offsets).start);
             let has_caught_up = reached >= complete && reached < track.end;
             let took = began.elapsed();
             sleep(if has_caught_up { POLL_INTERVAL.saturating_sub(took).max(took) } else { took }).await;
@@ -163,133 +186,155 @@ impl Reader {
     }
 
     /// Returns the time before which a track can read now.
-    async fn complete_until(&self, track: &Track) -> Result<EventTime, String> {
-        let complete = self.api.complete_until(self.writer.environment.clock.now_ms()).await?.map(EventTime);
+    async fn complete_until(&self, track: &Track) -> Result<EventTime, Error> {
+        let complete = self.api.complete_until(self.now().0).await?.map(EventTime);
         // A server that scrapes nothing any more can still have history.
-        let complete = complete.or((track.topic_partition == HISTORY).then_some(track.end)).ok_or(NO_TARGETS)?;
+        let complete = complete.or((track.number == HISTORY).then_some(track.end)).ok_or(Error::NoTargets)?;
         // If the server's clock is far ahead, its scrapes wait instead of being rejected.
-        Ok(complete.min(track.end).min(Destination::new(&self.writer, Vec::new()).limits.latest))
+        Ok(complete.min(track.end).min(self.writer.intake.time_limits().latest))
     }
 
-    /// Reads and commits the start of the `wanted` offsets, or nothing if that was too much.
-    async fn read_range(&self, track: &Track, wanted: Range<u64>, offsets: &mut Offsets) -> Result<(), String> {
-        let mut size = *lock(&track.size);
+    /// Counts the start of the `wanted` offsets, and returns where that ends; `None` if it was too much.
+    async fn read_range(
+        &self,
+        track: &Track,
+        loaded: &Arc<samples::Track>,
+        wanted: Range<u64>,
+        overlap_ms: u64,
+    ) -> Result<Option<u64>, Error> {
+        let mut size = lock(&track.size).clone();
         let start_ms = time_of(wanted.start).0;
         let end_within = |length_ms: u64| wanted.end.min(offset_at(EventTime(start_ms + length_ms)));
-        let times_before = |end: u64| start_ms..time_of(end - 1).0 + 1;
+        // The history goes on a little, because another replica's scrapes may have given the live track its first points.
+        let times_before = |end: u64| {
+            let end_ms = time_of(end - 1).0 + 1;
+            start_ms.saturating_sub(overlap_ms)..end_ms + if end_ms >= track.end.0 { OVERLAP_MS } else { 0 }
+        };
         let (end, far_end) = (end_within(size.range_ms), end_within(EMPTY_STEP_MS));
         if far_end > end && self.api.histogram_jobs(&times_before(far_end)).await?.is_empty() {
-            return self.commit(track, Vec::new(), far_end, offsets).await;
+            return Ok(Some(far_end));
         }
-
-        let reread_ms = if planted::has("rereads-range-start") { 15_000 } else { 0 };
-        let read = range::read(&self.api, &(start_ms - reread_ms..times_before(end).end), &mut size).await;
-        *lock(&track.size) = if read.is_ok() { size } else { size.after_failure() };
-        let Some(mut points) = read? else { return Ok(()) };
-        points.retain(|point| (wanted.start - offset_at(EventTime(reread_ms))..end).contains(&point.offset));
-        self.commit(track, points, end, offsets).await
-    }
-
-    /// Commits the points before the offset `end`, in as many batches as they need.
-    async fn commit(&self, track: &Track, points: Vec<Point>, end: u64, offsets: &mut Offsets) -> Result<(), String> {
-        let points = Arc::new(points);
-        self.claim_apps(points.clone()).await?;
-        let start = offsets.wanted(track.topic_partition).start;
-        let mut done = 0;
-        let mut count = CHUNK_POINTS;
-        loop {
-            // Points with the same offset stay together.
-            let last_offset = points.get(done + count - 1).map_or(end, |point| point.offset.max(start));
-            let places = done..points.partition_point(|point| point.offset <= last_offset);
-            let range_end = (track.topic_partition, points.get(places.end).map_or(end, |point| point.offset));
-            match self.convert(points.clone(), places.clone(), range_end).await? {
-                Some(chunk) => self.commit_chunk(chunk, range_end, offsets).await?,
-                None if count == 1 => return Err("the requests of one sample do not fit into a batch".to_owned()),
-                None => {
-                    count /= 2;
-                    continue;
+        let minutes = Minute::at(EventTime(start_ms))..Minute(Minute::at(time_of(end - 1)).0 + 1);
+        let read = async {
+            let mut pages = Pages::list(&self.api, times_before(end), &mut size).await?;
+            loop {
+                match pages.next(&mut size, time_of(end).0 - start_ms).await? {
+                    Fetched::Page(series) => self.count(series, loaded).await?,
+                    Fetched::Skipped(targets) => self.lose(&targets, &minutes).await?,
+                    Fetched::TooLong => return Ok(None),
+                    Fetched::End => return Ok(Some(end)),
                 }
+                track.retries.note_progress();
             }
-            self.note_offsets(track, offsets);
-            track.retries.note_progress();
-            done = places.end;
-            if done == points.len() {
-                return Ok(());
-            }
-        }
+        };
+        let read = read.await;
+        *lock(&track.size) = if read.is_ok() { size } else { size.after_failure() };
+        read
     }
 
-    async fn claim_apps(&self, points: Arc<Vec<Point>>) -> Result<(), String> {
-        let converter = self.converter();
-        let settings = converter.rules.cluster.clone();
-        let mut apps = self.api.compute(move || converter.apps(&points)).await;
-        let id = self.definition.id;
+    /// Counts the scrapes of a page.
+    async fn count(&self, series: Vec<Series>, loaded: &Arc<samples::Track>) -> Result<(), Error> {
+        let intake = &self.writer.intake;
+        let mut permit = intake.admit().map_err(hourmark_ingest::Error::from)?;
+        permit.grow(samples_in(&series) * SAMPLE_BYTES).map_err(hourmark_ingest::Error::from)?;
+        let naming = self.naming();
+        let divide =
+            move || naming.divide(&twins::mask(&assemble(series, &naming.metrics), |scrape| naming.first_app(scrape)));
+        let (parts, has_invalid_app) = self.api.compute(divide).await;
+        if has_invalid_app {
+            lock(&self.progress).note_skipped(String::new(), INVALID_APP.to_owned(), 1);
+        }
+        self.claim(samples::apps_of(&parts)).await?;
+
+        let (naming, loaded, now) = (self.naming(), loaded.clone(), Minute::at(self.now()));
+        let rules = naming.rules.clone();
+        let (page, addresses) = self.api.compute(move || Page::new(parts, naming, &loaded, now)).await;
+        let mut counting =
+            Counting::new(intake, rules, (Arc::new(page), addresses), &permit, Some(self.cursor.stamp()));
+        while let Some(round) = counting.next_round().await? {
+            if !round.widened.is_empty() {
+                self.host.widen(&round.widened).await.map_err(Error::Cluster)?;
+            }
+            counting.store(round).await?;
+            let counted = std::mem::take(&mut counting.counted);
+            let mut progress = lock(&self.progress);
+            progress.accepted += counted.accepted;
+            for Skipped { app, flaw, requests } in counted.skipped {
+                progress.note_skipped(app, flaw.to_string(), requests);
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores a loss in each minute of some targets that cannot be read. Nobody knows its size, so it is one request.
+    async fn lose(&self, targets: &[Labels], minutes: &Range<Minute>) -> Result<(), Error> {
+        let naming = self.naming();
+        for instance in targets.iter().filter_map(|target| naming.instance(target, &Labels::default())).map(Arc::new) {
+            self.claim([instance.app.clone()].into()).await?;
+            let settings = self.host.rules().cluster;
+            let is_own =
+                |minute: &Minute| settings.sources_of(&instance.app, *minute).any(|id| id == self.definition.id);
+            let mut losses = Losses::default();
+            (minutes.start.0..minutes.end.0)
+                .map(Minute)
+                .filter(is_own)
+                .for_each(|minute| losses.add(&instance, Flaw::TooManySeries, minute, 1));
+            if !losses.is_empty() {
+                let name = instance.name.as_deref().unwrap_or_default();
+                lock(&self.progress).note_skipped(
+                    instance.app.clone(),
+                    format!("{name}: {}", Flaw::TooManySeries),
+                    losses.len() as u64,
+                );
+                let identity = format!("{:?} {name} {} {minutes:?}", self.definition.id, instance.app);
+                Unreported::new(identity.as_bytes(), losses).store(&self.writer.intake).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Claims the new ones of these apps. On return, the node's settings are confirmed, because they decide whether a request counts.
+    async fn claim(&self, mut apps: BTreeSet<String>) -> Result<(), Error> {
+        let (settings, source) = (self.host.rules().cluster, &self.definition);
         apps.retain(|app| {
-            !ownership::has_claimed(&settings.histograms, id, app) && !lock(&self.progress).left_out.contains(app)
+            !periods::has_claimed(&settings.histograms, source.id, app) && !lock(&self.progress).left_out.contains(app)
         });
-        if !apps.is_empty() {
-            let source = PeriodSource::new(id, &self.name);
-            let left_out =
-                ownership::claim(&*self.host, &source, apps.into_iter().collect(), self.definition.since).await?;
+        if !apps.is_empty() || periods::lacks_points(&settings.histograms, source.id) {
+            let read_from = lock(&self.progress).first_unread(source);
+            let claimant = Claimant { name: &self.name, source, read_from, now: Minute::at(self.now()) };
+            let left_out = periods::claim(&*self.host, claimant, apps.into_iter().collect()).await?;
             lock(&self.progress).left_out.extend(left_out);
         }
-        Ok(())
-    }
-
-    async fn convert(
-        &self,
-        points: Arc<Vec<Point>>,
-        places: Range<usize>,
-        range_end: (i32, u64),
-    ) -> Result<Option<Chunk>, String> {
-        // The settings decide whether a request counts at all.
-        self.writer.confirm_settings().await?.check(Confirmation::ByMajority)?;
-        let converter = self.converter();
-        let destination = Destination::new(&self.writer, self.definition.counted.clone());
-        Ok(self.api.compute(move || converter.convert(&points[places], &destination, range_end)).await)
-    }
-
-    async fn commit_chunk(&self, chunk: Chunk, range_end: (i32, u64), offsets: &mut Offsets) -> Result<(), String> {
-        let Chunk { batches, widened, skipped } = chunk;
-        let mut permit = self.writer.intake.admit().map_err(|error| error.to_string())?;
-        permit.grow(batches.iter().map(|(_, _, batch)| batch.len()).sum()).map_err(|error| error.to_string())?;
-        if !widened.is_empty() {
-            self.host.widen(&widened).await?;
-        }
-        let mut parts = Parts::new();
-        self.cursor.advance(offsets, range_end, RecordOrigin::default(), &batches, &mut parts);
-        let accepted: u64 = parts.values().flatten().map(|part| requests_in(part.events, &part.batch)).sum();
-        self.writer.commit(parts).await?;
-
-        let mut progress = lock(&self.progress);
-        progress.accepted += accepted;
-        skipped.into_iter().for_each(|one| progress.note_skipped(one));
-        Ok(())
+        let confirmation = self.writer.confirm_settings().await;
+        confirmation.and_then(|confirmation| confirmation.check(Confirmation::ByMajority)).map_err(Error::Cluster)
     }
 
     /// A failure keeps the earlier advice, because it must not hold up the scrapes.
     async fn advise(&self) {
-        let now_ms = self.writer.environment.clock.now_ms();
+        let now_ms = self.now().0;
         if let Ok((_, mut advice)) = usable_jobs(&self.api, &(now_ms.saturating_sub(MS_PER_HOUR)..now_ms)).await {
             advice.extend(self.definition.selection.ignored_jobs.iter().map(|job| explain_repeated(job)));
             lock(&self.progress).advice = advice;
         }
     }
 
-    fn converter(&self) -> Converter {
+    fn naming(&self) -> Naming {
         let selection = &self.definition.selection;
-        Converter {
-            source: self.definition.id,
+        Naming {
             rules: Rules { splits_environments: selection.splits_environments, ..self.host.rules() },
             metrics: self.api.metrics.clone(),
             app_label: selection.app_label.clone(),
         }
     }
 
+    fn now(&self) -> EventTime {
+        EventTime(self.writer.environment.clock.now_ms())
+    }
+
     /// Returns the offsets that the track wants next.
-    fn note_offsets(&self, track: &Track, offsets: &Offsets) -> Range<u64> {
-        let wanted = offsets.wanted(track.topic_partition);
-        lock(&self.progress).offsets.insert(track.topic_partition, wanted.start);
+    fn note_position(&self, track: &Track, offsets: &Offsets) -> Range<u64> {
+        let wanted = offsets.wanted(bookmark_of(track.number));
+        lock(&self.progress).offsets.insert(track.number, wanted.start);
         wanted
     }
 }

@@ -1,5 +1,6 @@
 //! Parses the responses of Prometheus's HTTP API. Pure.
 
+use crate::error::Error;
 use crate::histogram::{Edges, Histogram};
 use crate::labels::Labels;
 use bytes::Bytes;
@@ -27,16 +28,6 @@ pub struct Response {
     pub is_gzip: bool,
     /// `None` if it exceeds [`RESPONSE_BYTES_MAX`].
     pub body: Option<Bytes>,
-}
-
-/// Why a range cannot be read.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// A smaller one may work.
-    #[error("{0}")]
-    TooLarge(String),
-    #[error("{0}")]
-    Failed(String),
 }
 
 /// The samples of one series, ascending by time.
@@ -109,7 +100,7 @@ pub fn body(response: Response) -> Result<Bytes, Error> {
     if is_gzip {
         let mut plain = Vec::new();
         let read = GzDecoder::new(&body[..]).take(RESPONSE_BYTES_MAX as u64 + 1).read_to_end(&mut plain);
-        let bytes = read.map_err(|error| Error::Failed(format!("the response of Prometheus is damaged: {error}")))?;
+        let bytes = read.map_err(|error| Error::Server(format!("the response of Prometheus is damaged: {error}")))?;
         body = (bytes <= RESPONSE_BYTES_MAX).then(|| plain.into()).ok_or_else(too_large)?;
     }
     if status == 200 {
@@ -121,18 +112,18 @@ pub fn body(response: Response) -> Result<Bytes, Error> {
     let error = error.map(|text| format!(": {}", quoted(&text))).unwrap_or_default();
     let failed = format!("Prometheus responded with status {status}{error}");
     Err(match status {
-        401 | 403 => Error::Failed(format!(
+        401 | 403 => Error::Server(format!(
             "{failed}; run `hourmark source add` with --prometheus-user and --prometheus-password-file, or with \
              --prometheus-token-file. Mimir also needs --prometheus-header 'X-Scope-OrgID: TENANT'"
         )),
-        300..400 | 404 | 405 => Error::Failed(format!("{failed}; {WRONG_URL}")),
+        300..400 | 404 | 405 => Error::Server(format!("{failed}; {WRONG_URL}")),
         400 if error.contains("parse error") => {
-            Error::Failed(format!("{failed}; check --select, whose values need quotes, as in --select 'job=\"shop\"'"))
+            Error::Server(format!("{failed}; check --select, whose values need quotes, as in --select 'job=\"shop\"'"))
         }
         413 | 414 | 422 => Error::TooLarge(failed),
         // Other servers than Prometheus report some of their limits with other statuses.
         400 | 500 if error.contains("limit") || error.contains("too long") => Error::TooLarge(failed),
-        _ => Error::Failed(failed),
+        _ => Error::Server(failed),
     })
 }
 
@@ -178,16 +169,17 @@ pub fn as_ms(seconds: f64) -> u64 {
     ((seconds * 1000.0).round() as u64).min(u64::MAX / 4)
 }
 
-impl From<Error> for String {
-    fn from(error: Error) -> String {
-        error.to_string()
+impl Series {
+    /// Returns its size in samples. Its labels are about as large as 10, and a native histogram as 50.
+    pub fn samples(&self) -> usize {
+        10 + self.values.len() + 50 * self.native.len()
     }
 }
 
 impl Native<'_> {
     fn read(&self) -> Option<Histogram> {
         let buckets = self.buckets.iter().map(|(_, low, high, count)| Some((edges((low, high))?, finite(count)?)));
-        Histogram::new(&buckets.collect::<Option<Vec<_>>>()?, finite(self.sum)?, None)
+        Histogram::new(&buckets.collect::<Option<Vec<_>>>()?, finite(self.sum), None)
     }
 }
 
@@ -195,16 +187,16 @@ fn results<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<Vec<T>, Error> {
     Ok(data::<Results<T>>(json)?.and_then(|results| results.result).unwrap_or_default())
 }
 
-/// Fails unless the response is complete. A missing sample would look like a missed scrape, and would be subtracted once it is there.
+/// Fails unless the response is complete. A missing target would look like one that has ended.
 fn data<'a, T: Deserialize<'a>>(json: &'a [u8]) -> Result<Option<T>, Error> {
-    let other_server = |_| Error::Failed(format!("the response is not that of Prometheus; {WRONG_URL}"));
+    let other_server = |_| Error::Server(format!("the response is not that of Prometheus; {WRONG_URL}"));
     let Envelope { status, data, error, warnings, is_partial } = serde_json::from_slice(json).map_err(other_server)?;
     let partial = is_partial.then(|| "some storage nodes are unavailable".to_owned());
     // Thanos has no other place for remarks about a query.
     let warning = warnings.into_iter().flatten().find(|text| !text.starts_with("PromQL info"));
     let error = (status != "success").then(|| error.unwrap_or(status));
     match error.or(warning).or(partial) {
-        Some(why) => Err(Error::Failed(format!("the response of Prometheus may be incomplete: {}", quoted(&why)))),
+        Some(why) => Err(Error::Server(format!("the response of Prometheus may be incomplete: {}", quoted(&why)))),
         None => Ok(data),
     }
 }

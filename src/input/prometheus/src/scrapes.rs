@@ -1,202 +1,220 @@
 //! Puts the samples of series together as the scrapes that they came from. Pure.
+//!
+//! A *target* is the label set of an `up` series, without the labels of replicas. A scrape that lacks parts keeps its whole histograms, and
+//! the others are left to the next scrape.
 
-use crate::histogram::{Edges, Histogram};
+use crate::histogram::{Histogram, Parts, Values, bucket, merge};
 use crate::labels::Labels;
 use crate::response::{Bucket, Series, as_ms};
-use crate::rules::{Histograms, Pair, SERIES_GAP_MS_MAX, Scrape, SeriesKey, Step};
-use hourmark_otlp::histograms::{ScrapedPoint, repeated_scopes};
+use hourmark_otlp::histograms::{Name, Reading, ScrapedPoint, add_label, repeated_scopes};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The endings of the names of a histogram's series.
 pub const SUFFIXES: [&str; 4] = ["", "_bucket", "_sum", "_count"];
 
+/// The series that describe a scrape itself.
+pub const UP: &str = "up";
+pub const START_TIME: &str = "process_start_time_seconds";
+
 /// The label in which an OpenTelemetry SDK names the instrumentation.
 const SCOPE_LABEL: &str = "otel_scope_name";
 
-/// Some targets, and their successful scrapes.
+/// Some targets by their label `instance`.
 #[derive(Default)]
 pub struct Targets {
-    /// By instance.
-    labels: BTreeMap<String, BTreeSet<Labels>>,
-    /// By instance, and ascending.
-    pub scrapes: BTreeMap<String, Vec<Scrape>>,
+    pub by_instance: BTreeMap<String, BTreeMap<Labels, Target>>,
+    /// The labels by which the servers that have scraped or stored a target differ.
+    replica_labels: BTreeSet<String>,
 }
 
-/// The cumulative histograms of some scrapes, by target and time.
+/// What the series about the scrapes of a target say.
 #[derive(Default)]
-pub struct Scraped(BTreeMap<Labels, BTreeMap<u64, Vec<(SeriesKey, Histogram)>>>);
-
-/// Times in ms, with values. Ascending.
-type Values = Vec<(u64, f64)>;
-
-/// The series of one histogram.
-#[derive(Default)]
-struct Parts {
-    sums: Values,
-    counts: Values,
-    up_to: Vec<(f64, Values)>,
-    between: Vec<(Edges, Values)>,
-    native: Vec<(u64, Histogram)>,
+pub struct Target {
+    /// The time of its latest successful scrape.
+    pub last_ms: u64,
+    starts: Values,
 }
+
+/// The histograms with the requests of one process at one time.
+#[derive(Clone)]
+pub struct Scrape {
+    pub target: Labels,
+    pub time_ms: u64,
+    /// When the process began, if it says so.
+    pub start_ms: Option<u64>,
+    /// Whether another job scrapes the process too, and counts it as another app.
+    pub is_masked: bool,
+    pub histograms: Arc<[(SeriesKey, Histogram)]>,
+}
+
+/// Identifies a histogram within its target.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SeriesKey {
+    /// The place of its name among the metrics that the source reads.
+    pub metric: usize,
+    pub labels: Labels,
+    hash: u64,
+}
+
+/// The histograms of one process by the time of their scrape.
+type OfProcess = BTreeMap<u64, Vec<(SeriesKey, Histogram)>>;
 
 impl Targets {
-    /// Reads the series `up` and `process_start_time_seconds`.
-    pub fn new(series: Vec<Series>) -> Targets {
-        let (ups, starts): (Vec<_>, Vec<_>) = series.into_iter().partition(|series| series.name == "up");
-        let mut targets = Targets::default();
-        for Series { labels, .. } in &ups {
-            targets.labels.entry(labels.get("instance").to_owned()).or_default().insert(labels.clone());
+    /// Reads the series [`UP`] and [`START_TIME`] among these.
+    pub fn new(series: &[Series]) -> Targets {
+        let named =
+            |name: &'static str| series.iter().filter(move |series| series.name == name && !series.values.is_empty());
+        let names = named(UP).flat_map(|up| up.labels.pairs()).map(|(name, _)| name);
+        let replica_labels =
+            names.filter(|name| name.trim_end_matches('_').ends_with("replica")).map(str::to_owned).collect();
+        let mut targets = Targets { replica_labels, ..Targets::default() };
+        for Series { labels, values, .. } in named(UP) {
+            let labels = targets.without_replicas(labels);
+            let target =
+                targets.by_instance.entry(labels.get("instance").to_owned()).or_default().entry(labels).or_default();
+            let successful = values.iter().filter(|(_, up)| *up == 1.0).map(|(time_ms, _)| *time_ms);
+            target.last_ms = successful.fold(target.last_ms, u64::max);
         }
-        let mut starts_ms: BTreeMap<Labels, BTreeMap<u64, u64>> = BTreeMap::new();
-        for Series { labels, values, .. } in starts {
-            let Some(target) = targets.owner(&labels) else { continue };
-            starts_ms
-                .entry(target.clone())
-                .or_default()
-                .extend(values.iter().map(|(time_ms, start)| (*time_ms, as_ms(*start))));
-        }
-        for Series { labels, values, .. } in ups {
-            let starts_ms = starts_ms.get(&labels);
-            let scrape = |&(time_ms, _): &(u64, f64)| {
-                let start_ms = starts_ms.and_then(|starts_ms| starts_ms.get(&time_ms)).copied();
-                Scrape { time_ms, target: labels.clone(), start_ms }
-            };
-            let successful = values.iter().filter(|(_, up)| *up == 1.0).map(scrape);
-            targets.scrapes.entry(labels.get("instance").to_owned()).or_default().extend(successful);
-        }
-        for scrapes in targets.scrapes.values_mut() {
-            scrapes.sort();
-            scrapes.dedup();
+        for Series { labels, values, .. } in named(START_TIME) {
+            let Some(owner) = targets.owner(labels).map(|(owner, _)| owner.clone()) else { continue };
+            let target = targets.by_instance.get_mut(owner.get("instance")).and_then(|all| all.get_mut(&owner));
+            target.into_iter().for_each(|target| merge(&mut target.starts, values.clone()));
         }
         targets
     }
 
-    /// Returns the scrapes that have this label `instance`, ascending.
-    pub fn of_instance(&self, instance: &str) -> &[Scrape] {
-        self.scrapes.get(instance).map_or(&[], Vec::as_slice)
+    fn without_replicas(&self, labels: &Labels) -> Labels {
+        match self.replica_labels.is_empty() {
+            true => labels.clone(),
+            false => Labels::new(labels.pairs().filter(|(name, _)| !self.replica_labels.contains(*name))),
+        }
     }
 
     /// Returns the target of a series. Relabeling may have dropped some of the target's labels, so the best match wins.
-    fn owner(&self, series: &Labels) -> Option<&Labels> {
-        let candidates = self.labels.get(series.get("instance"))?.iter();
-        candidates.filter(|target| target.get("job") == series.get("job")).max_by_key(|target| {
+    fn owner(&self, series: &Labels) -> Option<(&Labels, &Target)> {
+        let candidates = self.by_instance.get(series.get("instance"))?.iter();
+        candidates.filter(|(target, _)| target.get("job") == series.get("job")).max_by_key(|(target, _)| {
             let shared = target.pairs().filter(|(name, value)| series.get(name) == *value).count();
             (shared, std::cmp::Reverse(target.pairs().count()))
         })
     }
 }
 
-impl Scraped {
-    /// Adds the histograms that are complete. `metrics` are the names that their keys refer to.
-    pub fn with(mut self, series: Vec<Series>, targets: &Targets, metrics: &[String]) -> Scraped {
-        let mut all: BTreeMap<(usize, Labels), Parts> = BTreeMap::new();
-        for Series { name, labels, bucket, values, native } in series {
-            let suffix_after =
-                |metric: &String| name.strip_prefix(metric.as_str()).filter(|rest| SUFFIXES.contains(rest));
-            let named = metrics.iter().enumerate().find_map(|(place, metric)| Some((place, suffix_after(metric)?)));
-            // Istio reports each request at both ends.
-            let Some((metric, suffix)) = named.filter(|_| labels.get("reporter") != "source") else { continue };
-            let parts = all.entry((metric, labels)).or_default();
-            match (suffix, bucket) {
-                ("_sum", _) => parts.sums.extend(values),
-                ("_count", _) => parts.counts.extend(values),
-                ("_bucket", Some(Bucket::UpTo(high))) => parts.up_to.push((high, values)),
-                ("_bucket", Some(Bucket::Between(edges))) => parts.between.push((edges, values)),
-                _ => parts.native.extend(native),
-            }
+impl Target {
+    /// Returns whether any scrape has succeeded.
+    pub fn is_up(&self) -> bool {
+        self.last_ms > 0
+    }
+
+    /// Returns when its latest process began, if it says so.
+    pub fn start_ms(&self) -> Option<u64> {
+        self.starts.last_key_value().map(|(_, seconds)| as_ms(*seconds))
+    }
+
+    /// Returns the start time of the process that has answered a scrape; `None` if that part of the scrape is not visible.
+    fn start_at(&self, time_ms: u64) -> Option<Option<u64>> {
+        if time_ms > self.last_ms {
+            return None;
         }
-        for ((metric, labels), parts) in all {
-            let Some(target) = targets.owner(&labels) else { continue };
-            let key = SeriesKey { metric, labels: labels.without(target) };
-            let scrapes = self.0.entry(target.clone()).or_default();
-            for (time_ms, histogram) in parts.histograms() {
-                scrapes.entry(time_ms).or_default().push((key.clone(), histogram));
-            }
-        }
-        self
-    }
-
-    /// Returns a pair with the histograms that describe its requests. A process can report them under two names, or twice under one.
-    pub fn step<'a>(&'a self, pair: &'a Pair, metrics: &[String]) -> Step<'a> {
-        let mut new = self.of(&pair.scrape);
-        let metric = new.keys().next().map(|key| key.metric);
-        new.retain(|key, _| Some(key.metric) == metric);
-        let repeated = repeats(&new, metrics);
-        let is_chosen = |key: &SeriesKey| Some(key.metric) == metric && !repeated.contains(key.labels.get(SCOPE_LABEL));
-        new.retain(|key, _| is_chosen(key));
-        let mut old = pair.previous.as_ref().map(|previous| self.of(previous)).unwrap_or_default();
-        old.retain(|key, _| is_chosen(key));
-        Step { pair, old, new }
-    }
-
-    /// Returns the last sample of a series that the process had before `previous`, with its time. `scrapes` are those of its instance.
-    pub fn last_sample(&self, key: &SeriesKey, previous: &Scrape, scrapes: &[Scrape]) -> Option<(u64, &Histogram)> {
-        let times_ms = previous.time_ms.saturating_sub(SERIES_GAP_MS_MAX)..previous.time_ms;
-        let of_target = self.0.get(&previous.target)?;
-        let of_process =
-            scrapes.iter().filter(|scrape| scrape.target == previous.target && scrape.has_start_of(previous));
-        of_process.rev().filter(|scrape| times_ms.contains(&scrape.time_ms)).find_map(|scrape| {
-            let (_, histogram) = of_target.get(&scrape.time_ms)?.iter().find(|(other, _)| other == key)?;
-            Some((scrape.time_ms, histogram))
-        })
-    }
-
-    /// Returns whether a target has any histogram, at whatever time.
-    pub fn has_target(&self, target: &Labels) -> bool {
-        self.0.get(target).is_some_and(|scrapes| !scrapes.is_empty())
-    }
-
-    fn of(&self, scrape: &Scrape) -> Histograms<'_> {
-        let found = self.0.get(&scrape.target).and_then(|scrapes| scrapes.get(&scrape.time_ms));
-        found.into_iter().flatten().map(|(key, histogram)| (key, histogram)).collect()
+        let Some((last_ms, last)) = self.starts.last_key_value() else { return Some(None) };
+        let only = || (time_ms < *last_ms && self.starts.values().all(|start| start == last)).then_some(last);
+        Some(Some(as_ms(*self.starts.get(&time_ms).or_else(only)?)))
     }
 }
 
-impl Parts {
-    /// A scrape can have a histogram in both forms. The native one is finer.
-    fn histograms(mut self) -> BTreeMap<u64, Histogram> {
-        self.up_to.sort_by(|(one, _), (other, _)| one.total_cmp(other));
-        self.between.sort_by(|(one, _), (other, _)| one.0.total_cmp(&other.0));
-        let mut all = BTreeMap::new();
-        for &(time_ms, sum) in &self.sums {
-            let like = all.last_key_value().map(|(_, last)| last);
-            if let Some(histogram) = self.buckets_at(time_ms).and_then(|buckets| Histogram::new(&buckets, sum, like)) {
-                all.insert(time_ms, histogram);
-            }
+impl Scrape {
+    /// Returns how the table of points knows its process.
+    pub fn name(&self) -> Name {
+        Name {
+            target: self.target.pairs().fold(0, |hash, (name, value)| add_label(hash, name, value)),
+            start_ms: self.start_ms,
         }
-        all.extend(self.native);
-        all
     }
 
-    /// Returns `None` if a part is missing, as after a lost batch of remote write.
-    fn buckets_at(&self, time_ms: u64) -> Option<Vec<(Edges, f64)>> {
-        let at = |values: &Values| Some(values[values.binary_search_by_key(&time_ms, |(time_ms, _)| *time_ms).ok()?].1);
-        let mut buckets = Vec::new();
-        let (mut low, mut below) = (f64::NEG_INFINITY, 0.0);
-        for (high, count) in self.up_to.iter().filter_map(|(high, values)| Some((*high, at(values)?))) {
-            buckets.push(((low, high), count - below));
-            (low, below) = (high, count);
-        }
-        if low == f64::INFINITY {
-            return Some(buckets);
-        }
-        let buckets = Vec::from_iter(self.between.iter().filter_map(|(edges, values)| Some((*edges, at(values)?))));
-        let count: f64 = buckets.iter().map(|(_, count)| count).sum();
-        (!buckets.is_empty() && Some(count) == at(&self.counts)).then_some(buckets)
+    /// Returns the histogram at a place as the table of points takes it.
+    pub fn reading(&self, place: usize) -> Reading {
+        let (key, Histogram { edges, counts, sum }) = &self.histograms[place];
+        Reading::new(key.hash, edges.iter().map(|(_, high)| *high).zip(counts.iter().copied()), *sum)
     }
 }
 
-/// Returns some requests of a series in the form that becomes events.
+/// Returns the scrapes that have histograms, by instance and time. `metrics` are the names of the histograms, the preferred one first.
+pub fn assemble(series: Vec<Series>, metrics: &[String]) -> Vec<Scrape> {
+    let targets = Targets::new(&series);
+    let mut processes: BTreeMap<(&Labels, Option<u64>), OfProcess> = BTreeMap::new();
+    for ((metric, labels), parts) in parts_of(series, &targets, metrics) {
+        let Some((owner, target)) = targets.owner(&labels) else { continue };
+        let labels = labels.without(owner);
+        let hash = labels
+            .as_exposed()
+            .fold(add_label(0, "", &metrics[metric]), |hash, (name, value)| add_label(hash, name, value));
+        let key = SeriesKey { metric, labels, hash };
+        for (time_ms, histogram) in parts.histograms() {
+            let Some(start_ms) = target.start_at(time_ms) else { continue };
+            processes.entry((owner, start_ms)).or_default().entry(time_ms).or_default().push((key.clone(), histogram));
+        }
+    }
+    let mut scrapes = Vec::new();
+    for ((target, start_ms), of_process) in processes {
+        let scrape = |(time_ms, histograms): (u64, Vec<_>)| Scrape {
+            target: target.clone(),
+            time_ms,
+            start_ms,
+            is_masked: false,
+            histograms: histograms.into(),
+        };
+        scrapes.extend(without_repeats(of_process, metrics).into_iter().map(scrape));
+    }
+    scrapes.sort_by(|one, other| {
+        (one.target.get("instance"), one.time_ms).cmp(&(other.target.get("instance"), other.time_ms))
+    });
+    scrapes
+}
+
+/// Returns the requests of a series in the form that becomes events.
 pub fn as_point<'a>(key: &'a SeriesKey, histogram: &'a Histogram, metrics: &'a [String]) -> ScrapedPoint<'a> {
     let Histogram { edges, counts, sum } = histogram;
     ScrapedPoint { metric: &metrics[key.metric], labels: key.labels.as_exposed().collect(), edges, counts, sum: *sum }
 }
 
-/// Returns the instrumentations whose requests another one has too.
-fn repeats<'a>(histograms: &Histograms<'a>, metrics: &[String]) -> BTreeSet<&'a str> {
-    let scope_of = |key: &'a SeriesKey| key.labels.get(SCOPE_LABEL);
-    if BTreeSet::from_iter(histograms.keys().copied().map(scope_of)).len() < 2 {
-        return BTreeSet::new();
+/// Returns the series of each histogram, by the place of its metric and its labels.
+fn parts_of(series: Vec<Series>, targets: &Targets, metrics: &[String]) -> BTreeMap<(usize, Labels), Parts> {
+    let mut all: BTreeMap<(usize, Labels), Parts> = BTreeMap::new();
+    for Series { name, labels, bucket: edges, values, native } in series {
+        let suffix_after = |metric: &String| name.strip_prefix(metric.as_str()).filter(|rest| SUFFIXES.contains(rest));
+        let named = metrics.iter().enumerate().find_map(|(place, metric)| Some((place, suffix_after(metric)?)));
+        // Istio reports each request at both ends.
+        let Some((metric, suffix)) = named.filter(|_| labels.get("reporter") != "source") else { continue };
+        let parts = all.entry((metric, targets.without_replicas(&labels))).or_default();
+        match (suffix, edges) {
+            ("_sum", _) => merge(&mut parts.sums, values),
+            ("_count", _) => merge(&mut parts.counts, values),
+            ("_bucket", Some(Bucket::UpTo(high))) => merge(bucket(&mut parts.up_to, high), values),
+            ("_bucket", Some(Bucket::Between(edges))) => merge(bucket(&mut parts.between, edges), values),
+            _ => parts.native.extend(native),
+        }
     }
-    repeated_scopes(histograms.iter().map(|(key, histogram)| (scope_of(key), as_point(key, histogram, metrics))))
+    all
+}
+
+/// Keeps one description of the requests. A process can report them under two names, or twice under one.
+///
+/// All scrapes of the process decide together, because a single one may lack the preferred description.
+fn without_repeats(mut scrapes: OfProcess, metrics: &[String]) -> OfProcess {
+    let metric = scrapes.values().flatten().map(|(key, _)| key.metric).min();
+    scrapes.values_mut().for_each(|histograms| histograms.retain(|(key, _)| Some(key.metric) == metric));
+    let mut repeated = BTreeSet::new();
+    for histograms in scrapes.values() {
+        let scopes = || histograms.iter().map(|(key, _)| key.labels.get(SCOPE_LABEL));
+        if scopes().min() != scopes().max() {
+            let points = histograms.iter().map(|(key, histogram)| as_point(key, histogram, metrics));
+            repeated.extend(repeated_scopes(scopes().zip(points)).into_iter().map(str::to_owned));
+        }
+    }
+    scrapes.retain(|_, histograms| {
+        histograms.retain(|(key, _)| !repeated.contains(key.labels.get(SCOPE_LABEL)));
+        !histograms.is_empty()
+    });
+    scrapes
 }

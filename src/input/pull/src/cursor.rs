@@ -39,6 +39,11 @@ impl Cursor {
         self.revision.store(revision, Ordering::Relaxed);
     }
 
+    /// Returns the source and its revision, with which any other write passes the same fences as a range.
+    pub fn stamp(&self) -> (SourceId, u64) {
+        (self.source, self.revision.load(Ordering::Relaxed))
+    }
+
     /// Returns the offsets of all partitions. `start` and `counted` are those of the source's definition.
     pub async fn load(&self, start: &TopicOffsets, counted: &[CountedOffsets]) -> Result<Offsets, String> {
         let partitions = self.writer.partitions();

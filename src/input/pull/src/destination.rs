@@ -40,7 +40,7 @@ impl Destination {
             templates: log.route_templates(),
             kept: log.kept_fields(),
             now: EventTime(environment.clock.now_ms()),
-            admits_loser: log.stores_losses().then_some(admits_loser),
+            admits_loser: log.is_upgraded().then_some(admits_loser),
             slots: log.slots(),
             counted,
         }

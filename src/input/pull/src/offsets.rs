@@ -14,10 +14,11 @@ use std::num::NonZeroU32;
 use std::ops::Range;
 
 /// The offsets that each Hourmark partition will have stored once the ranges in flight are committed.
+#[derive(Clone)]
 pub struct Offsets {
     start: TopicPositions,
     stored: BTreeMap<PartitionId, TopicPositions>,
-    counted: Vec<TopicPositions>,
+    counted: Vec<CountedOffsets>,
 }
 
 impl Offsets {
@@ -30,7 +31,7 @@ impl Offsets {
         Offsets {
             start: unpack(start),
             stored: stored.iter().map(|(partition, offsets)| (*partition, unpack(offsets))).collect(),
-            counted: counted.iter().map(|counted| unpack(&counted.offsets)).collect(),
+            counted: counted.to_vec(),
         }
     }
 
@@ -39,7 +40,7 @@ impl Offsets {
         let start = self.start_of(topic_partition);
         let all = self.stored.values().map(|stored| next(stored, topic_partition, start));
         let lowest = all.clone().min().unwrap_or(start);
-        let counted = self.counted.iter().filter_map(|counted| offset_of(counted, topic_partition));
+        let counted = self.counted.iter().filter_map(|counted| counted.offsets.get(&topic_partition).copied());
         lowest..all.chain(counted).filter(|offset| *offset > lowest).min().unwrap_or(u64::MAX)
     }
 
@@ -60,6 +61,20 @@ impl Offsets {
         ranges
     }
 
+    /// Returns the offset of a topic partition before which the events of a slot are stored. `partition` is the one that has the slot.
+    pub fn reached(&self, topic_partition: i32, partition: PartitionId, slot: u16) -> u64 {
+        let counted = self.counted.iter().filter(|counted| counted.has_slot(slot));
+        let restored = counted.filter_map(|counted| counted.offsets.get(&topic_partition).copied());
+        let stored = self.stored.get(&partition).and_then(|stored| offset_of(stored, topic_partition));
+        restored.chain(stored).fold(self.start_of(topic_partition), u64::max)
+    }
+
+    /// Raises the start of a topic partition.
+    pub fn raise_start(&mut self, topic_partition: i32, offset: u64) {
+        let start = self.start.entry(topic_partition).or_default();
+        start.offset = start.offset.max(offset);
+    }
+
     /// Returns how many offsets the next range of a topic partition skips, because its start was raised above a stored offset.
     pub fn skipped(&self, topic_partition: i32) -> u64 {
         let lowest = self.stored.values().filter_map(|stored| offset_of(stored, topic_partition)).min();
@@ -73,17 +88,18 @@ impl Offsets {
 
     /// Returns the highest offset whose leader epoch is known, and that epoch. Valid until the offsets [advance](Offsets::advance).
     pub fn furthest(&self, topic_partition: i32) -> Option<(u64, u32)> {
-        let positions = self.all().filter_map(|positions| positions.get(&topic_partition));
+        let positions = self.all().filter_map(|positions| positions.get(&topic_partition).copied());
         positions.filter_map(|position| Some((position.offset, position.origin.epoch?))).max()
     }
 
     /// Returns the ID of the topic that the offsets belong to, if it is known.
     pub fn topic(&self) -> Option<NonZeroU32> {
-        self.all().flat_map(TopicPositions::values).find_map(|position| position.origin.topic)
+        self.all().flat_map(TopicPositions::into_values).find_map(|position| position.origin.topic)
     }
 
-    fn all(&self) -> impl Iterator<Item = &TopicPositions> {
-        self.stored.values().chain([&self.start]).chain(&self.counted)
+    fn all(&self) -> impl Iterator<Item = TopicPositions> {
+        let counted = self.counted.iter().map(|counted| unpack(&counted.offsets));
+        self.stored.values().chain([&self.start]).cloned().chain(counted)
     }
 
     fn start_of(&self, topic_partition: i32) -> u64 {

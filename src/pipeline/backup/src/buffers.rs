@@ -12,7 +12,7 @@ const BYTES_MAX: usize = 256 << 20;
 /// Where a chunk belongs among those of its partition. A restore follows this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    /// `None` for requests.
+    /// `None` for requests and points.
     pub period: Option<Period>,
     pub index: u64,
 }
@@ -37,7 +37,7 @@ impl Buffers {
         let mut ended = Vec::new();
         for record in records {
             let period = match &record {
-                Record::Requests(_) => None,
+                Record::Requests(_) | Record::Points(_) => None,
                 Record::Rollups(rollups) => Some(rollups.period),
             };
             let buffer = self.periods.entry(period).or_default();

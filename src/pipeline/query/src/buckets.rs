@@ -20,10 +20,11 @@ impl Query {
         self
     }
 
-    /// Returns the time before which all requests of an app have arrived, if a source reads them.
+    /// Returns the time before which all requests of an app have arrived, if sources read them.
     pub fn app_read_until(&self, app: &AppId) -> Option<EventTime> {
-        let source = self.histogram_settings()?.source_of(app.as_str(), Minute::at(self.conditions().now()))?;
-        self.sources.as_ref()?.read_until(source)
+        let (settings, sources) = (self.histogram_settings()?, self.sources.as_ref()?);
+        let own = settings.sources_of(app.as_str(), Minute::at(self.conditions().now()));
+        own.filter_map(|source| sources.read_until(source)).min()
     }
 
     /// Returns [`Query::app_read_until`] of each app whose source has reported how far it is.
@@ -37,7 +38,12 @@ impl Query {
             let until = sources.read_until(period.source.as_ref()?.id).filter(|until| until.0 > 0)?;
             Some((period.apps.clone(), until.max(period.from.start())))
         };
-        settings.histograms.iter().filter(|period| period.minutes().contains(&now)).filter_map(of_period).collect()
+        let current = settings.histograms.iter().filter(|period| period.minutes().contains(&now));
+        // Of the sources of an app, the slowest one decides.
+        let mut all = Vec::from_iter(current.filter_map(of_period));
+        all.sort();
+        all.dedup_by(|(later, _), (app, _)| later == app);
+        all
     }
 
     /// Returns whether the result of a scan may include events from histograms.

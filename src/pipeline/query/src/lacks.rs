@@ -176,7 +176,8 @@ impl Query {
             let until =
                 histories.get(&source).map(|unread| unread.start.start()).or_else(|| sources.read_until(source));
             if let (Ok(app), Some(until)) = (AppId::new(&period.apps), until) {
-                lacks.apps.entry(app).or_default().read_until = Some(until.max(period.from.start()));
+                let of_app = &mut lacks.apps.entry(app).or_default().read_until;
+                *of_app = of_app.iter().copied().chain([until.max(period.from.start())]).min();
             }
         }
         if lacks.apps.values().any(|app| app.read_until.is_some()) {

@@ -3,7 +3,7 @@
 //! Replicas with equal `consumed` give equal records, however they divide their blocks and segments. The exception is an app that is close
 //! to the limit for quiet apps: such an app may have its own minutes on only one of the replicas.
 //!
-//! The requests come first, then the hours of apps, and then the routes and minutes as the chunks of segments. The export
+//! The requests and the points come first, then the hours of apps, and then the routes and minutes as the chunks of segments. The export
 //! succeeds only if the rollups match the state's digest.
 //!
 //! A period is 48 hours of an app, a day of a route, or the minutes of an hour. Erased and expired rollups are left out, so a backup needs
@@ -201,6 +201,10 @@ impl Exporter {
         // Export the deduplication records first.
         if let Some((_, generation)) = self.capture.next_bodies() {
             self.pending.extend(dedup::body_records(&generation, hour, self.coverage).into_iter().map(dated));
+            return Ok(true);
+        }
+        if let Some((owner, window)) = self.capture.next_points() {
+            self.pending.extend(dedup::points_records(&owner, &window));
             return Ok(true);
         }
         if let Some((owner, window)) = self.producers.pop_first() {

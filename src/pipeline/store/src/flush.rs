@@ -9,7 +9,7 @@ use super::rows::{RowBatch, flush_since};
 use super::state::{Condition, Inner, PartitionState, Shared};
 use crate::blocks::packing::Packing;
 use crate::dedup::sequence_windows::{Chunk, Piece, SequenceWindows, Slot};
-use crate::dedup::{BodyPage, IngestNodeSlot, ProducerSlot};
+use crate::dedup::{BodyPage, IngestNodeSlot, PointsPage, ProducerSlot};
 use crate::delete::tombstones::Tombstones;
 use crate::events::list::EventChanges;
 use crate::manifest;
@@ -156,6 +156,7 @@ struct Captured {
     producers: Vec<(Piece, PieceValue<ProducerSlot>)>,
     ingest_nodes: Vec<(Piece, PieceValue<IngestNodeSlot>)>,
     bodies: Vec<(Piece, PieceValue<BodyPage>)>,
+    points: Vec<(Piece, PieceValue<PointsPage>)>,
     overlays: Vec<Arc<Mutex<Overlay>>>,
     consumed_bytes: u64,
     behind_since: Option<Instant>,
@@ -264,6 +265,8 @@ impl Inner {
             take_pieces(&mut self.identities_at_consumed.bodies.pages, &self.identities_at_applied.bodies.pages);
         let ingest_nodes =
             take_pieces(&mut self.identities_at_consumed.ingest_nodes, &self.identities_at_applied.ingest_nodes);
+        let points =
+            take_pieces(&mut self.identities_at_consumed.points.pages, &self.identities_at_applied.points.pages);
         self.snapshots.retain(|overlay| overlay.strong_count() > 0);
         let (mut tombstones, durable) = (self.tombstones.clone(), self.durable.position.map(|at| at.offset.0));
         tombstones.0.retain(|tombstone| Some(tombstone.offset) > durable);
@@ -277,6 +280,7 @@ impl Inner {
             producers,
             ingest_nodes,
             bodies,
+            points,
             overlays: self.snapshots.iter().filter_map(std::sync::Weak::upgrade).collect(),
             consumed_bytes: self.consumed_bytes,
             behind_since: self.behind_since.take(),
@@ -294,6 +298,7 @@ impl Inner {
         self.identities_at_consumed.producers.return_dirty(pieces(captured.producers));
         self.identities_at_consumed.ingest_nodes.return_dirty(pieces(captured.ingest_nodes));
         self.identities_at_consumed.bodies.pages.return_dirty(pieces(captured.bodies));
+        self.identities_at_consumed.points.pages.return_dirty(pieces(captured.points));
         self.behind_since = captured.behind_since;
     }
 }
@@ -379,6 +384,7 @@ impl Shared {
             [RowKind::IngestNodeHead, RowKind::IngestNodeChunk],
         );
         self.put_pieces(&mut batch, generation, &captured.bodies, [RowKind::BodyHead, RowKind::BodyPage]);
+        self.put_pieces(&mut batch, generation, &captured.points, [RowKind::PointsHead, RowKind::PointsPage]);
         batch.put(self.key(generation, &keys::state()), captured.summary.encode());
         batch.put(keys::current(self.id), encode_current(generation));
         Ok(batch)

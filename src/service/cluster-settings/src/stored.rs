@@ -5,14 +5,14 @@
 
 use crate::changeable::Settings;
 use bytes::Bytes;
-use hourmark_model::domain::{BucketBounds, PeriodSource, Retention};
+use hourmark_model::domain::{BucketBounds, PeriodSource, Retention, SourcePoints};
 use hourmark_model::format::{self, codec};
 use std::sync::Arc;
 
 const LAYOUT: &str = "settings";
-const VERSION: u8 = 14;
+const VERSION: u8 = 15;
 
-/// The version of settings without trusted weights, which the previous release can read.
+/// The version of settings without anything that this release has added, which the previous release can read.
 const PREVIOUS_VERSION: u8 = 13;
 
 /// Feature levels of earlier releases.
@@ -41,9 +41,12 @@ pub fn encode(settings: &Settings) -> Bytes {
     let details = Vec::from_iter(bounds.map(|bounds| (bounds.edges_ns(), bounds.lacks_min(), bounds.lacks_sum())));
     let sources = Vec::from_iter(otlp.histograms.iter().map(|period| &period.source));
     let previous = (first, later, details, sources);
-    match trusted_weights.is_empty() {
+    let points =
+        otlp.histograms.iter().map(|period| (period.is_automatic, period.source.as_ref().and_then(|one| one.points)));
+    let points = Vec::from_iter(points);
+    match trusted_weights.is_empty() && points.iter().all(|of_period| *of_period == (false, None)) {
         true => codec::seal_value(PREVIOUS_VERSION, &previous),
-        false => codec::seal_value(VERSION, &(previous, trusted_weights)),
+        false => codec::seal_value(VERSION, &(previous, trusted_weights, points)),
     }
 }
 
@@ -85,7 +88,15 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
                     period.source = source;
                 }
             }
-            _ => read.trusted_weights = reader.value()?,
+            14 => read.trusted_weights = reader.value()?,
+            _ => {
+                let points: Vec<(bool, Option<SourcePoints>)> = reader.value()?;
+                for (period, (is_automatic, points)) in Arc::make_mut(&mut read.otlp).histograms.iter_mut().zip(points)
+                {
+                    period.is_automatic = is_automatic;
+                    period.source.iter_mut().for_each(|source| source.points = points);
+                }
+            }
         }
     }
     reader.end()?;
@@ -166,13 +177,23 @@ mod tests {
                 .with_lack_of_min(true)
                 .with_lack_of_sum(true),
             source: None,
+            is_automatic: false,
         };
         let bounds = period.bounds.clone().with_edges_ns(Some([5_000_000, 10_000_000])).with_lack_of_min(false);
         let source = Some(PeriodSource {
             first_offset: 5,
             released_at: Some(300),
-            ..PeriodSource::new(format::SourceId(7), "shop")
+            points: None,
+            ..PeriodSource::new(format::SourceId(7), "shop", Minute(0), [])
         });
+        let with_points = vec![
+            HistogramPeriod { is_automatic: true, ..period.clone() },
+            HistogramPeriod {
+                source: Some(PeriodSource::new(format::SourceId(7), "shop", Minute(9), [])),
+                ..period.clone()
+            },
+        ];
+        let with_points = Arc::new(OtlpSettings { histograms: with_points, ..OtlpSettings::default() });
         let with_edges = vec![HistogramPeriod { bounds, source, ..period.clone() }];
         let with_edges = Arc::new(OtlpSettings { histograms: with_edges, ..OtlpSettings::default() });
         let with_histograms = Arc::new(OtlpSettings { histograms: vec![period], ..(*with_targets).clone() });
@@ -180,6 +201,7 @@ mod tests {
         trusted_weights.vouch(WeightLimit::of(10.0), None, Hour(500_000));
         trusted_weights.vouch(WeightLimit::of(1000.0), Some(vec!["shop-*".to_owned()]), Hour(500_001));
         for (name, settings) in [
+            ("changeable-settings-v15", Settings { otlp: with_points, ..hours.clone() }),
             ("changeable-settings-v14", Settings { otlp: with_edges.clone(), trusted_weights, ..hours.clone() }),
             ("changeable-settings-v13", Settings { otlp: with_edges, ..hours.clone() }),
             ("changeable-settings-v12", Settings { otlp: with_histograms, ..hours.clone() }),

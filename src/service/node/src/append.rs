@@ -1,17 +1,17 @@
 //! Implements the log that `ingest` appends to.
 
 use crate::confirmation::SettingsCheck;
-use crate::setting_changes;
+use crate::{points, setting_changes};
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster::environment::{Environment, Tasks};
 use cluster::{Cluster, PartitionId};
 use hourmark_auth::KnownApps;
 use hourmark_cluster_settings::{CurrentSettings, Settings};
-use hourmark_ingest::{AppendError, Confirmation, EventLog, KeptFields, Lane};
+use hourmark_ingest::{AppendError, Confirmation, EventLog, KeptFields, Lane, Replica};
 use hourmark_model::domain::{AnnotationPolicy, Expiry, RouteTemplates};
 use hourmark_model::features::FEATURE_LEVEL;
-use hourmark_model::format::{RESTORING_MESSAGE, RESTORING_RESPONSE};
+use hourmark_model::format::{Address, RESTORING_MESSAGE, RESTORING_RESPONSE};
 use std::sync::Arc;
 use tokio::time::Instant;
 
@@ -74,12 +74,22 @@ impl EventLog for ClusterAppend {
         KeptFields { annotations, is_retained }
     }
 
-    fn stores_losses(&self) -> bool {
+    fn is_upgraded(&self) -> bool {
         self.cluster.feature_level() >= FEATURE_LEVEL
     }
 
     fn stores_calls(&self) -> bool {
         self.settings.events().calls == Some(true)
+    }
+
+    async fn points(
+        &self,
+        partition: PartitionId,
+        replica: Replica,
+        addresses: &[Address],
+        deadline: Instant,
+    ) -> Result<Vec<Option<Bytes>>, AppendError> {
+        points::fetch(&self.cluster, partition, replica, addresses, deadline).await
     }
 
     async fn append(

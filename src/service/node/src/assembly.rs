@@ -139,6 +139,7 @@ impl Node {
             hourmark_sources::start(&cluster, &store, writer, otlp.clone(), &metrics.board);
         host.serve_sources(supervisor);
         environment.tasks.spawn("unreported instances", otlp.clone().settle_instances(intake.clone()));
+        environment.tasks.spawn("apps with new spans", otlp.clone().end_periods());
         let exports = hourmark_server::ingest::otlp::endpoints(intake.clone(), otlp.clone(), metrics.otlp.clone());
 
         // Operators can now back up, check and inspect this node.

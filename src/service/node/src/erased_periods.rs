@@ -59,6 +59,7 @@ mod tests {
                 metric: None,
                 bounds: BucketBounds::NARROWEST,
                 source: None,
+                is_automatic: false,
             };
             is_erased(&period, &Selection::Prefix("shop".to_owned(), Hour(0)..Hour(end)), Minute(10))
         };

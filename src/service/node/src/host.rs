@@ -156,6 +156,7 @@ impl ProductHost {
             rejected: Default::default(),
             uncounted: Default::default(),
             widening: Default::default(),
+            automatic: Default::default(),
             apps: apps.clone(),
             query: query.clone(),
             lags,
@@ -258,6 +259,9 @@ impl Host for ProductHost {
                 Some(supervisor) => supervisor.serve(partition, &request).await,
                 None => Bytes::new(),
             },
+            Some(NodeRequest::Points) => {
+                self.store.get().and_then(|store| crate::points::serve(store, partition, &request)).unwrap_or_default()
+            }
             Some(NodeRequest::KafkaAddress) => brokers::serve(self.kafka_address.get()),
             Some(NodeRequest::Backup) => match self.backups.get() {
                 Some(replicas) => replicas.serve(partition, &request).await,

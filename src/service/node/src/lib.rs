@@ -31,6 +31,7 @@ mod partition;
 mod peers;
 #[cfg(feature = "planted-bugs")]
 mod planted;
+mod points;
 mod positions;
 mod producers;
 mod reads;

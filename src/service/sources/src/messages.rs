@@ -63,7 +63,8 @@ pub async fn prometheus_progress(
         let (node, progress) = call_reader(cluster, home, Request::PrometheusProgress(source.id)).await.unzip();
         return (node, progress.unwrap_or_default());
     }
-    let offsets = stored_offsets(cluster, source.id).await.map(|stored| next_offsets(&source.start, &stored));
+    let offsets = stored_offsets(cluster, source.id).await;
+    let offsets = offsets.map(|stored| hourmark_prometheus::positions(&next_offsets(&source.start, &stored)));
     (None, hourmark_prometheus::Progress { offsets: offsets.unwrap_or_default(), ..Default::default() })
 }
 

@@ -52,7 +52,7 @@ pub use erasure::{Erased, ErasedDetails, ErasedSeries, Selection};
 pub use event::{Details, Event, Weight};
 pub use event_settings::{EventRetention, EventSettings};
 pub use exemplar::{Best, Exemplar, ExemplarKind, Rank};
-pub use histogram_period::{HistogramPeriod, PeriodSource};
+pub use histogram_period::{HistogramPeriod, PeriodSource, SourcePoints};
 pub(crate) use identity::SOURCE_PREFIX;
 pub use identity::{
     Acceptance, DedupResult, DedupResults, KafkaSequence, PRODUCER_ID_BYTES_MAX, ProducerId, ProducerKind,

@@ -36,10 +36,10 @@ impl OtlpSettings {
         self.histograms.iter().filter(move |period| period.has_app(app))
     }
 
-    /// Returns the source that counts an app in a minute.
-    pub fn source_of(&self, app: &str, minute: Minute) -> Option<SourceId> {
-        let current = self.histograms_of(app).filter(|period| period.minutes().contains(&minute));
-        current.filter_map(|period| period.source.as_ref()).map(|source| source.id).next()
+    /// Returns the sources that count an app in a minute.
+    pub fn sources_of(&self, app: &str, minute: Minute) -> impl Iterator<Item = SourceId> {
+        let current = self.histograms_of(app).filter(move |period| period.minutes().contains(&minute));
+        current.filter_map(|period| period.source.as_ref()).map(|source| source.id)
     }
 
     /// Returns the rate for an app's name, or else for its longest prefix.

@@ -14,6 +14,7 @@
 //! rejects.
 
 use super::codec::{Error, Reader, put_varint};
+use super::points::PointsRecord;
 use super::rollup::{self, StoredRollup};
 use super::source::SourceDefinitions;
 use super::source_id::SourceId;
@@ -85,6 +86,8 @@ pub enum Record {
     Requests(RequestsRecord),
     /// Rollups.
     Rollups(RollupsRecord),
+    /// The last counted points of cumulative histograms.
+    Points(PointsRecord),
 }
 
 /// Some of the requests that a partition remembers of one producer.
@@ -152,6 +155,7 @@ impl Record {
     pub fn slot(&self) -> Option<u16> {
         match self {
             Record::Rollups(record) => Some(record.app.slot()),
+            Record::Points(record) => Some(record.address.slot),
             Record::Requests(record) => {
                 let has_commands = record.requests.iter().any(|request| request.sequence == request.body_hash);
                 (!has_commands && record.producer != ProducerId::of_bodies()).then(|| record.producer.slot())
@@ -163,6 +167,7 @@ impl Record {
     pub fn bytes(&self) -> usize {
         32 + match self {
             Record::Requests(record) => record.producer.as_str().len() + 50 * record.requests.len(),
+            Record::Points(record) => 16 + record.bytes.len(),
             Record::Rollups(RollupsRecord { app, route, body, .. }) => {
                 app.as_str().len() + route.as_ref().map_or(0, |route| route.as_str().len()) + body.len()
             }

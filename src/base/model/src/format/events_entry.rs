@@ -9,7 +9,7 @@
 //! | – edge sequence | varint | the entry's number at that edge; the two together identify a retried append |
 //! | – stamp | varint | wall clock of that node when it made the entry, ms since the epoch |
 //! | – parts | varint | how many follow |
-//! | – part | each | events (varint), bytes of its batch (varint), has an identity (0 or 1), and if so: producer (length, bytes), sequence (varint), body hash (8, little endian), earliest and latest event time its lines were read with (varints, ms since the epoch) |
+//! | – part | each | events (varint), bytes of its batch (varint), and the kind of its identity (1). 0 is none. After 1: producer (length, bytes), sequence (varint), body hash (8, little endian), earliest and latest event time its lines were read with (varints, ms since the epoch). After 2: a [change of points](super::points) |
 //! | batches | | of the parts, one after the other; a part without events has none. In version 2, they are one frame of zstd |
 
 use super::batch::{BATCH_BYTES_MAX, WEIGHTED_BATCH_BYTES_MAX};
@@ -21,6 +21,7 @@ use super::entry_kind::EntryKind;
 use super::write_id::{PackedId, WriteId};
 use crate::domain::{ProducerId, Sequence};
 use bytes::Bytes;
+use std::sync::Arc;
 
 const LAYOUT: &str = "events entry";
 const VERSION: u8 = 1;
@@ -66,6 +67,13 @@ pub struct Part {
     pub events: u32,
     /// Their [batch](super::batch); empty if there are none.
     pub batch: Bytes,
+}
+
+impl Part {
+    /// Returns the size of its batch and of its points.
+    pub fn content_bytes(&self) -> usize {
+        self.batch.len() + if let Some(WriteId::Points(write)) = &self.identity { write.bytes() } else { 0 }
+    }
 }
 
 impl EventsEntry {
@@ -118,12 +126,20 @@ impl EventsEntry {
         for part in &self.parts {
             put_varint(&mut header, u128::from(part.events));
             put_varint(&mut header, part.batch.len() as u128);
-            header.push(u8::from(part.identity.is_some()));
-            if let Some(identity) = part.identity.clone().map(PackedId::from) {
-                put_bytes(&mut header, identity.producer.as_str().as_bytes());
-                put_varint(&mut header, u128::from(identity.sequence.0));
-                header.extend_from_slice(&identity.body_hash.to_le_bytes());
-                put_limits(&mut header, identity.limits);
+            match &part.identity {
+                None => header.push(0),
+                Some(WriteId::Points(write)) => {
+                    header.push(2);
+                    header = codec::with_value(header, &**write);
+                }
+                Some(identity) => {
+                    let identity = PackedId::from(identity.clone());
+                    header.push(1);
+                    put_bytes(&mut header, identity.producer.as_str().as_bytes());
+                    put_varint(&mut header, u128::from(identity.sequence.0));
+                    header.extend_from_slice(&identity.body_hash.to_le_bytes());
+                    put_limits(&mut header, identity.limits);
+                }
             }
         }
         let header = codec::seal(header);
@@ -188,6 +204,7 @@ impl EventsEntry {
             let identity = match header.byte()? {
                 0 => None,
                 1 => Some(decode_identity(&mut header)?),
+                2 => Some(WriteId::Points(Arc::new(header.value()?))),
                 _ => return Err(header.invalid("identity flag")),
             };
             if (events == 0) != (length == 0) {

@@ -40,6 +40,8 @@ pub enum NodeRequest {
     HistogramContents = 144,
     /// The instances of switched apps that have sent request histograms to a node.
     HistogramInstances = 145,
+    /// The last counted points of some addresses.
+    Points = 146,
 }
 
 impl NodeRequest {
@@ -63,6 +65,7 @@ impl NodeRequest {
             142 => Some(NodeRequest::HistogramSenders),
             144 => Some(NodeRequest::HistogramContents),
             145 => Some(NodeRequest::HistogramInstances),
+            146 => Some(NodeRequest::Points),
             _ => None,
         }
     }
@@ -75,7 +78,7 @@ mod tests {
     #[test]
     fn each_request_is_read_from_the_byte_that_it_writes() {
         for byte in 0..=u8::MAX {
-            let expected = matches!(byte, 1 | 128..=131 | 133..=142 | 144..=145).then_some(byte);
+            let expected = matches!(byte, 1 | 128..=131 | 133..=142 | 144..=146).then_some(byte);
             assert_eq!(NodeRequest::of(&[byte]).map(|request| request as u8), expected);
         }
     }

@@ -1,6 +1,6 @@
 //! The identity and the result of a write, with a named field for each meaning.
 //!
-//! Log entries and backups store every kind of write in the same five fields, a [`PackedId`], and responses have a [`DedupResult`]. This
+//! Log entries and backups store every kind of write but a change of points in the same five fields, a [`PackedId`], and responses have a [`DedupResult`]. This
 //! module alone packs and unpacks them. The packed forms must never change:
 //!
 //! | write | `producer` | `sequence` | `body_hash` | `limits.earliest` | `limits.latest` |
@@ -9,11 +9,13 @@
 //! | range | The source and the topic partition | The first offset | The end offset | The revision | The complement of the origin |
 //! | fence | The source and `fence` | 0 | The revision | 0 | `u64::MAX` |
 
+use super::points::PointsWrite;
 use super::source_id::SourceId;
 use super::topic_positions::{RecordOrigin, origin_key};
 use crate::domain::{Coverage, DedupResult, EventTime, KafkaSequence, ProducerId, ProducerKind, Sequence, TimeLimits};
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
+use std::sync::Arc;
 
 /// No time limit has this bit, which stands for 292 million years.
 const BY_ENVIRONMENT: u64 = 1 << 63;
@@ -48,6 +50,8 @@ pub enum WriteId {
         /// A revision of the definitions in which the source is not active.
         revision: u64,
     },
+    /// The requests that cumulative histograms have gained. They count only if the partition has the points that were subtracted.
+    Points(Arc<PointsWrite>),
     /// It has the name of a source, but is neither a range nor a fence. No release writes such an identity, and it never counts.
     Malformed(PackedId),
 }
@@ -246,6 +250,7 @@ impl From<WriteId> for PackedId {
                 body_hash: revision,
                 limits: TimeLimits::NONE,
             },
+            WriteId::Points(_) => unreachable!("only events entries have points, and in a layout of their own"),
             WriteId::Malformed(packed) => packed,
         }
     }

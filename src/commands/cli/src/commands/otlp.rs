@@ -208,7 +208,8 @@ fn show(settings: &OtlpResponse, format: Format) -> Outcome {
     for period in &settings.histograms {
         let source = period.source.as_ref().map(|name| format!("histograms of source {name}"));
         let metric = source.as_deref().or(period.metric.as_deref()).unwrap_or("histograms");
-        let to = period.to.as_ref().map(|to| format!(" to {to}")).unwrap_or_default();
+        let open = if period.automatic { " until it sends spans" } else { "" };
+        let to = period.to.as_ref().map_or(open.to_owned(), |to| format!(" to {to}"));
         table.rows.push(vec!["app".to_owned(), period.apps.clone(), format!("{metric} from {}{to}", period.from)]);
     }
     output::print(&match format {

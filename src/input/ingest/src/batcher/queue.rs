@@ -68,7 +68,7 @@ impl Waiter {
 impl QueuedPart {
     fn bytes(&self) -> usize {
         let producer = self.part.identity.as_ref().and_then(WriteId::producer).map_or(0, |name| name.as_str().len());
-        self.part.batch.len() + producer + PART_HEADER_BYTES
+        self.part.content_bytes() + producer + PART_HEADER_BYTES
     }
 
     fn is_wanted(&self, now: Instant) -> bool {

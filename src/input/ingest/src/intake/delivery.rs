@@ -365,7 +365,7 @@ impl<'a> Delivery<'a> {
     }
 
     /// Checks the request against its key's scope and quotas and the cluster's limit of apps, and charges the quotas.
-    async fn authorize(&self, request: &Request) -> Result<(), Denied> {
+    pub(super) async fn authorize(&self, request: &Request) -> Result<(), Denied> {
         if self.is_prepaid {
             return authorization::check_scope(request, self.permit.allowance());
         }
@@ -394,11 +394,20 @@ impl<'a> Delivery<'a> {
         part: PartitionEvents,
         identity: Option<RequestId>,
     ) -> impl Future<Output = Result<Outcome, AppendError>> + use<> {
+        self.send_as(part, identity.map(WriteId::Request))
+    }
+
+    /// Like [`Delivery::send`] with any kind of identity.
+    pub(super) fn send_as(
+        &self,
+        part: PartitionEvents,
+        identity: Option<WriteId>,
+    ) -> impl Future<Output = Result<Outcome, AppendError>> + use<> {
         let PartitionEvents { partition, events, batch, .. } = part;
-        let lane = Lane::of(self.events, batch.len());
+        let part = Part { identity, events, batch };
+        let lane = Lane::of(self.events, part.content_bytes());
         let tick = lock(&self.tick).take_if(|_| lane == Lane::Live);
         let lane = if tick.is_some() { Lane::Paced } else { lane };
-        let part = Part { identity: identity.map(WriteId::Request), events, batch };
         self.intake.batcher(partition, lane).send(part, tick, self.deadline, self.permit.clone())
     }
 }

@@ -17,6 +17,7 @@ mod distinctive;
 mod event_ids;
 mod hidden_apps;
 mod pieces;
+mod points;
 mod reading;
 mod source;
 mod stored;
@@ -27,6 +28,7 @@ mod with_losses;
 pub use body_identity::Deduplication;
 pub use calls::{CALLS_DROPPED, TOO_MANY_CALLERS};
 pub use pieces::Pieces;
+pub use points::{PointsReceipt, Subtracted};
 pub use source::{BodyHash, Content, Source, catching_panics};
 pub use translate::{Declared, Sent, Translation};
 

@@ -84,7 +84,7 @@ impl Reading<'_> {
             if calls == Calls::Kept {
                 sink.keep_calls(&admits_caller, &has_requests);
             }
-            if self.source.content() != Content::Calls && log.stores_losses() {
+            if self.source.content() != Content::Calls && log.is_upgraded() {
                 sink.keep_losses(EventTime(self.shared.environment.clock.now_ms()), &admits_loser);
             }
             sink.keep_only(log.kept_fields());

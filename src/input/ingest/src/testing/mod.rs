@@ -5,13 +5,13 @@ use bytes::Bytes;
 use cluster_base::PartitionId;
 use cluster_base::environment::{Clock, Entropy, Environment, SystemDisk, Tasks, TcpNetwork, ThreadPool, WallClock};
 use hourmark_auth::KnownApps;
-use hourmark_ingest::{Admission, AppendError, Confirmation, EventLog, KeptFields, Lane, Permit};
+use hourmark_ingest::{Admission, AppendError, Confirmation, EventLog, KeptFields, Lane, Permit, Replica};
 use hourmark_metrics::Level;
 use hourmark_model::domain::{
     AnnotationPolicy, AppKind, Coverage, DedupResult, DedupResults, Expiry, ProducerId, RouteTemplates, SLOTS,
     TimeLimits, owner_of,
 };
-use hourmark_model::format::{Batch, Entry, EventsEntry, RequestKey, WriteId};
+use hourmark_model::format::{Address, Batch, Entry, EventsEntry, RequestKey, WriteId};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -50,8 +50,10 @@ pub struct Partition {
     pub faults: VecDeque<Fault>,
     /// Producers' sequences below this are expired.
     pub sequences_from: u64,
-    /// Every identity is rejected.
+    /// Every identity is rejected, and new addresses have no room.
     pub is_table_full: bool,
+    /// The table of points.
+    pub points: BTreeMap<Address, Bytes>,
     edges: BTreeMap<(u128, u64), DedupResults>,
     identities: BTreeMap<(String, u64), (u64, TimeLimits, u64)>,
 }
@@ -189,6 +191,15 @@ impl Partition {
     }
 
     fn judge(&mut self, identity: Option<&WriteId>, offset: u64) -> DedupResult {
+        if let Some(WriteId::Points(write)) = identity {
+            let stored = |address| self.points.get(&address).cloned().unwrap_or_default();
+            let values = write
+                .changes
+                .iter()
+                .map(|change| Some((change.address, change.apply(&stored(change.address))?.into())));
+            let Some(values) = values.collect::<Option<Vec<_>>>() else { return DedupResult::Expired };
+            self.points.extend(values);
+        }
         let Some(WriteId::Request(request)) = identity else { return DedupResult::Accepted };
         let (producer, stored) = request.key.clone().into_stored();
         let sequence = match request.key {
@@ -248,7 +259,7 @@ impl EventLog for FakeLog {
         *self.confirmation.borrow()
     }
 
-    fn stores_losses(&self) -> bool {
+    fn is_upgraded(&self) -> bool {
         true
     }
 
@@ -258,6 +269,20 @@ impl EventLog for FakeLog {
 
     fn splits_environments(&self) -> bool {
         self.splits_environments.load(Ordering::Relaxed)
+    }
+
+    async fn points(
+        &self,
+        partition: PartitionId,
+        _: Replica,
+        addresses: &[Address],
+        _: Instant,
+    ) -> Result<Vec<Option<Bytes>>, AppendError> {
+        let find = |stored: &mut Partition| {
+            let unknown = (!stored.is_table_full).then(Bytes::new);
+            addresses.iter().map(|address| stored.points.get(address).cloned().or(unknown.clone())).collect()
+        };
+        Ok(self.partition(partition.0, find))
     }
 
     async fn append(

@@ -2,7 +2,7 @@
 
 use super::attributes::Meaning;
 use super::point::Point;
-use super::resources::for_each_sender;
+use super::resources::{Scope, for_each_sender};
 use super::values::{Bucket, Distribution};
 use crate::instance::Instance;
 use crate::losses::Losses;
@@ -10,7 +10,7 @@ use crate::protocol::{Encoding, Malformed};
 use crate::resource::{Resource, SelectedLabels};
 use crate::rules::Rules;
 use crate::traces::write_hex;
-use hourmark_model::domain::{AppId, Minute, Outcome, RouteKind};
+use hourmark_model::domain::{AppId, Outcome, RouteKind};
 use hourmark_model::format::{LabelSet, LabelSets};
 use std::ops::Range;
 use std::sync::Arc;
@@ -27,12 +27,11 @@ pub struct Collected {
 
 /// The requests of one point.
 pub struct Requests {
-    /// As the resource names it.
+    /// The name that its events are given.
     pub app: Arc<str>,
     /// Whose loss they are if the write path rejects them.
     pub instance: Arc<Instance>,
-    /// The minutes in which the app is switched.
-    pub switched: Vec<Range<Minute>>,
+    pub scope: Scope,
     /// `None` if they are excluded.
     pub shared: Option<Shared>,
     pub interval_ns: Range<u64>,
@@ -41,8 +40,6 @@ pub struct Requests {
     pub exemplars: Vec<(u64, Vec<u8>)>,
     /// The size of its attributes and trace IDs. Unlike that of `shared`, it depends on no setting.
     pub text_bytes: usize,
-    /// Decides the times of its requests. By default, its place in the export does.
-    pub seed: Option<u64>,
 }
 
 /// What all events of a point have.
@@ -54,45 +51,57 @@ pub struct Shared {
     pub labels: LabelSet,
 }
 
-/// Collects the points that count. The survey has reported the flawed ones.
+/// Collects the delta points that count. The survey has reported the flawed ones.
 pub fn collect(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Collected, Malformed> {
     let mut collected = Collected::default();
     for_each_sender(body, encoding, rules, &mut |sender| {
         if sender.periods.is_empty() || AppId::check(&sender.resource.app).is_err() {
             return Ok(());
         }
-        let app = Arc::<str>::from(&*sender.resource.app);
-        let instance = Arc::new(Instance::of(sender.resource, rules));
-        for histogram in &sender.histograms {
+        let names = (Arc::from(&*sender.resource.app), Arc::new(Instance::of(sender.resource, rules)));
+        for histogram in sender.histograms.iter().filter(|histogram| histogram.is_delta) {
             histogram.for_each_point(&mut |point| {
                 let Some(point) = point else { return };
-                let switched = sender.switched(&point.minutes());
-                if !switched.is_empty()
-                    && let Ok((mut distribution, _)) = histogram.distribution(point)
+                let scope = sender.scope(&point.minutes());
+                if !scope.minutes.is_empty()
+                    && let Ok((distribution, _)) = histogram.distribution(point)
                 {
-                    distribution.buckets.shrink_to_fit();
-                    let exemplars = point.exemplars.iter().map(|exemplar| {
-                        let mut trace_id = Vec::new();
-                        write_hex(&exemplar.trace_id, encoding, &mut trace_id);
-                        (exemplar.time_ns, trace_id)
-                    });
-                    collected.points.push(Requests {
-                        app: app.clone(),
-                        instance: instance.clone(),
-                        switched,
-                        shared: shared(sender.resource, point, rules, &mut collected.labels),
-                        interval_ns: point.start_ns..point.end_ns,
-                        distribution,
-                        exemplars: exemplars.collect(),
-                        text_bytes: text_bytes(point),
-                        seed: None,
-                    });
+                    collected.add(names.clone(), sender.resource, (point, distribution), scope, (rules, encoding));
                 }
             })?;
         }
         Ok(())
     })?;
     Ok(collected)
+}
+
+impl Collected {
+    /// Adds the requests of a delta point.
+    pub fn add(
+        &mut self,
+        (app, instance): (Arc<str>, Arc<Instance>),
+        resource: &Resource<'_>,
+        (point, mut distribution): (&Point<'_>, Distribution),
+        scope: Scope,
+        (rules, encoding): (&Rules, Encoding),
+    ) {
+        distribution.buckets.shrink_to_fit();
+        let exemplars = point.exemplars.iter().map(|exemplar| {
+            let mut trace_id = Vec::new();
+            write_hex(&exemplar.trace_id, encoding, &mut trace_id);
+            (exemplar.time_ns, trace_id)
+        });
+        self.points.push(Requests {
+            app,
+            instance,
+            scope,
+            shared: shared(resource, point, rules, &mut self.labels),
+            interval_ns: point.start_ns..point.end_ns,
+            distribution,
+            exemplars: exemplars.collect(),
+            text_bytes: text_bytes(point),
+        });
+    }
 }
 
 /// Returns about how much memory a point takes once it is collected.
@@ -104,7 +113,7 @@ pub fn memory_bytes(app: &str, point: &Point<'_>, distribution: &Distribution) -
     POINT_BYTES + app.len() + text_bytes(point) + lists
 }
 
-pub fn shared(resource: &Resource<'_>, point: &Point<'_>, rules: &Rules, sets: &mut LabelSets) -> Option<Shared> {
+fn shared(resource: &Resource<'_>, point: &Point<'_>, rules: &Rules, sets: &mut LabelSets) -> Option<Shared> {
     let Meaning { method, route, route_kind, outcome } = point.meaning(rules)?;
     let mut selected = SelectedLabels::default();
     point.attributes.iter().for_each(|(key, value)| selected.set(&rules.labels, key.as_bytes(), value.clone()));
@@ -112,7 +121,7 @@ pub fn shared(resource: &Resource<'_>, point: &Point<'_>, rules: &Rules, sets: &
     Some(Shared { method: method.to_owned(), route: route.into_owned(), route_kind, outcome, labels })
 }
 
-pub fn text_bytes(point: &Point<'_>) -> usize {
+fn text_bytes(point: &Point<'_>) -> usize {
     let trace_ids = point.exemplars.iter().map(|exemplar| 2 * exemplar.trace_id.len());
     point.attributes.iter().map(|(_, value)| value.len()).chain(trace_ids).sum()
 }

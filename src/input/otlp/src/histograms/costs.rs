@@ -5,7 +5,7 @@ use super::export::Piece;
 use super::survey::survey;
 use super::tests::switched;
 use crate::Encoding;
-use hourmark_model::domain::{LossReason, Minute, Outcome, Quantile, Rollup, SketchConfig};
+use hourmark_model::domain::{Minute, Outcome, Quantile, Rollup, SketchConfig};
 use hourmark_model::format::{Batch, BatchBuilder};
 use hourmark_readers::Sink;
 use proptest::prelude::*;
@@ -47,7 +47,7 @@ fn stored(pieces: &[Arc<Piece>]) -> (usize, Vec<Rollup>) {
     for piece in pieces {
         let mut builder = BatchBuilder::default();
         let mut sink = Sink::unlimited(&mut builder);
-        assert!(piece.write(LossReason::Histogram, &mut sink).is_empty());
+        assert!(piece.write(&mut sink).is_empty());
         let bytes = sink.finish().0.remove(0).2;
         let batch = Batch::decode(&bytes).unwrap();
         assert!(batch.rows() as u64 <= piece.rows && (!Batch::has_weights(&bytes) || batch.repetitions().is_empty()));

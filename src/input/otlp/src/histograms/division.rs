@@ -69,7 +69,7 @@ pub enum Division {
 }
 
 impl Division {
-    /// The division of a source's points. It does not depend on the other points, so neither do any events on where a range ends.
+    /// The division of a source's points. It does not depend on the other points, so the accuracy does not depend on the size of a range.
     pub const SCRAPED: Division = Division::Repeated { step: 4, is_gathered: false };
 
     /// Returns the division whose rows depend on the buckets, and not on the number of requests.
@@ -141,7 +141,7 @@ impl Division {
     /// Returns the rows of the point with this number, each with a time in ns.
     pub fn values(self, point: &Requests, number: u64) -> impl Iterator<Item = (Value, u64)> {
         // Otherwise the first requests of all points would have the same time.
-        let seed = xxh3_64_with_seed(&point.interval_ns.end.to_le_bytes(), point.seed.unwrap_or(number));
+        let seed = xxh3_64_with_seed(&point.interval_ns.end.to_le_bytes(), number);
         let (values, slices) = match self {
             Division::Weighted { point_rows_max } => {
                 (point.distribution.values(weight(point.distribution.count, point_rows_max)), Vec::new())

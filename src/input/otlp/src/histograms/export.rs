@@ -10,6 +10,7 @@ use crate::protocol::{Encoding, Signal};
 use crate::response::{PartialSuccess, explain};
 use crate::rules::Rules;
 use bytes::Bytes;
+use cluster_base::environment::lock;
 use hourmark_ingest::intake::{Pieces, catching_panics};
 use hourmark_ingest::{BodyHash, Error, Intake, Permit, Source, Submission};
 use hourmark_model::domain::{Annotation, Details, Event, EventTime, LossReason, Minute, NS_PER_MS, Weight};
@@ -17,8 +18,8 @@ use hourmark_model::format::{LabelTable, Overflow, Repetitions, RequestKey};
 use hourmark_readers::{Encoding as Compression, Rejections, Sink};
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Mutex};
 
 /// The memory of a row while it is generated, collected and encoded. A tiny body can claim any count, so its size says nothing.
 const ROW_MEMORY_BYTES: usize = 128;
@@ -26,17 +27,20 @@ const ROW_MEMORY_BYTES: usize = 128;
 /// The most rows of an export that is not stored in pieces. Few clusters have enough partitions for their batches.
 const WHOLE_ROWS_MAX: u64 = 1_000_000;
 
-/// Ingests the histograms of switched apps, and returns when their events and their losses are durable.
+/// Ingests the delta points of switched apps, and returns when their events and their losses are durable. The response also has what the
+/// cumulative points have `skipped`.
 ///
 /// `survey` is that of the uncompressed `message`, whose bytes `permit` has reserved. [`Survey::widened`] must be stored already.
 pub async fn export(
     intake: &Intake,
     rules: Rules,
-    encoding: Encoding,
-    message: Bytes,
-    survey: Survey,
+    (encoding, message): (Encoding, Bytes),
+    (mut survey, skipped): (Survey, Vec<(String, Flaw)>),
     mut permit: Permit,
 ) -> Result<PartialSuccess, Error> {
+    for (app, flaw) in skipped {
+        survey.reject(|| format!("some requests of {app} do not count, because {flaw}"));
+    }
     let memory_bytes = survey.memory_bytes()?;
     let Survey { mut rejected, rejection: mut explanation, counted_apps, losses, .. } = survey;
     if !counted_apps.is_empty() || !losses.is_empty() {
@@ -56,7 +60,7 @@ pub async fn export(
             pieces = vec![Piece::whole(&collected)?];
         }
         let rejections = submit(intake, key, &pieces, counted_apps, permit).await?;
-        rejected += pieces.iter().map(|piece| piece.rejected.load(Ordering::Relaxed)).sum::<u64>();
+        rejected += pieces.iter().map(|piece| piece.rejected().count() as u64).sum::<u64>();
         if explanation.is_empty() {
             explanation = match rejections.listed.first() {
                 Some((_, reason)) => format!("a histogram point was rejected: {}", explain(*reason)),
@@ -96,10 +100,11 @@ pub(super) struct Piece {
     collected: Arc<Collected>,
     places: Range<usize>,
     division: Division,
+    reason: LossReason,
     /// It has at most this many rows.
     pub rows: u64,
-    /// The number of points of which the last read has rejected any event.
-    rejected: AtomicU64,
+    /// The places of the points of which the last read has rejected any event.
+    rejected: Mutex<Vec<usize>>,
 }
 
 impl Piece {
@@ -107,14 +112,23 @@ impl Piece {
     pub fn all_of(collected: &Arc<Collected>) -> Vec<Arc<Piece>> {
         let division = Division::with_repetitions(&collected.points);
         if collected.points.is_empty() {
-            return vec![Piece::new(collected, 0..0, division)];
+            return vec![Piece::new(collected, 0..0, division, LossReason::Histogram)];
         }
-        division.pieces(&collected.points).into_iter().map(|places| Piece::new(collected, places, division)).collect()
+        division
+            .pieces(&collected.points)
+            .into_iter()
+            .map(|places| Piece::new(collected, places, division, LossReason::Histogram))
+            .collect()
     }
 
     /// Returns a whole export without repetitions.
     pub fn whole(collected: &Arc<Collected>) -> Result<Arc<Piece>, Error> {
-        let whole = Piece::new(collected, 0..collected.points.len(), Division::with_weights(&collected.points));
+        let whole = Piece::new(
+            collected,
+            0..collected.points.len(),
+            Division::with_weights(&collected.points),
+            LossReason::Histogram,
+        );
         if whole.rows > WHOLE_ROWS_MAX {
             let advice = "send fewer points at a time (send_batch_max_size in a Collector), or upgrade all nodes";
             return Err(Error::Unread(format!(
@@ -124,21 +138,27 @@ impl Piece {
         Ok(whole)
     }
 
-    /// Gives `sink` its events, and its losses with this reason. Returns the places of the points of which the sink has rejected any event.
-    pub fn write(&self, reason: LossReason, sink: &mut Sink<'_>) -> Vec<usize> {
+    /// Gives `sink` its events and its losses. Returns the places of the points of which the sink has rejected any event.
+    pub fn write(&self, sink: &mut Sink<'_>) -> Vec<usize> {
         let labels = self.collected.labels.table();
         let mut losses = self.flawed().cloned().unwrap_or_default();
         let mut is_rejected = |place: usize| {
             !self.write_point(place as u64 + 1, &self.collected.points[place], &labels, sink, &mut losses)
         };
         let rejected = self.places.clone().filter(|place| is_rejected(*place)).collect();
-        losses.write(reason, sink);
+        losses.write(self.reason, sink);
         rejected
     }
 
-    pub fn new(collected: &Arc<Collected>, places: Range<usize>, division: Division) -> Arc<Piece> {
+    pub fn new(collected: &Arc<Collected>, places: Range<usize>, division: Division, reason: LossReason) -> Arc<Piece> {
         let rows = division.rows(&collected.points[places.clone()]);
-        Arc::new(Piece { collected: collected.clone(), places, division, rows, rejected: AtomicU64::new(0) })
+        Arc::new(Piece { collected: collected.clone(), places, division, reason, rows, rejected: Mutex::default() })
+    }
+
+    /// Returns the app and the requests of each point of which the last read has rejected any event.
+    pub fn rejected(&self) -> impl Iterator<Item = (String, u64)> {
+        let points = lock(&self.rejected).clone().into_iter().map(|place| &self.collected.points[place]);
+        points.map(|point| (point.instance.app.clone(), point.distribution.count))
     }
 
     fn points(&self) -> &[Requests] {
@@ -161,13 +181,20 @@ impl Piece {
         let Some(shared) = &point.shared else { return true };
         let route = sink.route_number(shared.route_kind, &shared.method, &shared.route);
         let labels = sink.label_sets().number(labels.of(shared.labels));
+        let Range { start, end } = point.interval_ns;
+        let [first, last] = [start, end.saturating_sub(1).max(start)].map(|ns| Minute::at(EventTime(ns / NS_PER_MS)));
+        let is_whole = point.scope.minutes.iter().any(|minutes| minutes.contains(&first) && minutes.contains(&last));
         let mut is_accepted = true;
         for (value, spread_ns) in self.division.values(point, number) {
             let exemplar = value.exemplar.map(|place| &point.exemplars[place]);
             // An exemplar was recorded when its request ended, and an event has the time at which it began.
             let began_ns = exemplar.map(|(end_ns, _)| end_ns.saturating_sub(value.time.0).max(point.interval_ns.start));
             let time = EventTime(began_ns.unwrap_or(spread_ns) / NS_PER_MS);
-            if !point.switched.iter().any(|minutes| minutes.contains(&Minute::at(time))) {
+            if !point.scope.minutes.iter().any(|minutes| minutes.contains(&Minute::at(time))) {
+                continue;
+            }
+            if !is_whole && !point.scope.is_divisible {
+                losses.add(&point.instance, Flaw::BesideSpans, Minute::at(time), value.count.get().into());
                 continue;
             }
             let (weight, repetitions) = match self.division {
@@ -202,8 +229,7 @@ impl Source for Piece {
 
     /// The sequence number covers the whole message already, so nothing is hashed here.
     fn read(&self, sink: &mut Sink<'_>, _: &mut BodyHash) -> Result<(), Error> {
-        let rejected = catching_panics(|| Ok(self.write(LossReason::Histogram, sink)))?;
-        self.rejected.store(rejected.len() as u64, Ordering::Relaxed);
+        *lock(&self.rejected) = catching_panics(|| Ok(self.write(sink)))?;
         Ok(())
     }
 }

@@ -5,15 +5,12 @@ use serde::{Deserialize, Serialize};
 /// Why requests cannot be counted. Nodes send it to each other with postcard, so new variants go last.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, thiserror::Error)]
 pub enum Flaw {
-    /// Subtracting points in a node's memory would count twice behind a load balancer.
-    #[error(
-        "its points are cumulative: set OTEL_EXPORTER_OTLP_METRICS_TEMPORALITY_PREFERENCE=delta, or add the \
-         processor cumulative_to_delta (formerly cumulativetodelta) to the Collector"
-    )]
+    /// The nodes of 0.8.0 cannot store points.
+    #[error("its points are cumulative, and these count only once all nodes are upgraded")]
     Cumulative,
     /// Such a point has all requests since its process began.
     #[error(
-        "a point has no start time: remove `initial_value: keep` from the processor cumulative_to_delta, because it \
+        "a point has no start time: remove the processor cumulative_to_delta, or its `initial_value: keep`, which \
          repeats all history after a restart"
     )]
     NoStartTime,
@@ -68,9 +65,29 @@ pub enum Flaw {
     /// An instance sends what looks like a request histogram, and none that is read.
     #[error("its request histogram has an unknown name: name it with `hourmark otlp histograms --metric`")]
     OtherMetric,
-    /// A source has skipped them, because they may have counted before.
-    #[error("its Prometheus source could not tell whether they were new: run `hourmark source list`")]
+    /// They are in the first point of a stream, and may have counted before.
+    #[error(
+        "their stream was more than five minutes old when it was first seen, or had no start time, so they may have counted before; \
+         its later requests count"
+    )]
     Unproven,
+    /// Their counters have fallen without a restart.
+    #[error(
+        "several processes report under one name, so only the busiest counts: give each worker its own address or \
+         service.instance.id, or let the workers share their metrics"
+    )]
+    Shared,
+    /// The table of points cannot store their stream.
+    #[error(
+        "there are too many processes or streams to store their last points: drop labels with many values, or send deltas"
+    )]
+    NoRoom,
+    /// Their point spans the moment at which their app went from spans to histograms, or back.
+    #[error("its app has begun or stopped to send spans, which may have counted them; its later requests count")]
+    BesideSpans,
+    /// A source has had to skip their target.
+    #[error("its target has too many series to be read: drop labels with many values, or leave it out with --select")]
+    TooManySeries,
 }
 
 impl Flaw {
@@ -92,6 +109,10 @@ impl Flaw {
             Flaw::OnlySpans => "only_spans",
             Flaw::OtherMetric => "other_metric",
             Flaw::Unproven => "unproven",
+            Flaw::Shared => "shared",
+            Flaw::NoRoom => "no_room",
+            Flaw::BesideSpans => "beside_spans",
+            Flaw::TooManySeries => "too_many_series",
         }
     }
 
@@ -113,6 +134,10 @@ impl Flaw {
             "only_spans" => Flaw::OnlySpans,
             "other_metric" => Flaw::OtherMetric,
             "unproven" => Flaw::Unproven,
+            "shared" => Flaw::Shared,
+            "no_room" => Flaw::NoRoom,
+            "beside_spans" => Flaw::BesideSpans,
+            "too_many_series" => Flaw::TooManySeries,
             _ => return None,
         })
     }

@@ -1,5 +1,6 @@
 //! Finds the histograms in an `ExportMetricsServiceRequest` in JSON. Any number may be written as a string.
 
+use super::identity::Identity;
 use super::point::{BUCKETS_MAX, Encoded, Exemplar, Exponential, Histogram, LIST_MAX, Point};
 use crate::json::{for_each_attribute, read_resource};
 use crate::protocol::Malformed;
@@ -14,14 +15,16 @@ use std::str::FromStr;
 pub fn for_each_resource<'a>(
     body: &'a [u8],
     rules: &Rules,
-    visit: &mut dyn FnMut(&Resource<'a>, Encoded<'a>) -> Result<(), Malformed>,
+    visit: &mut dyn FnMut(&Resource<'a>, Identity, Encoded<'a>) -> Result<(), Malformed>,
 ) -> Result<(), Malformed> {
     let text = str::from_utf8(body).map_err(|_| Malformed::Json)?;
     let [all] = checked_fields(text, ["resourceMetrics"]).ok_or(Malformed::Json)?;
     let mut result = Ok(());
     elements(all, &mut |resource_metrics| {
         let [resource, scopes] = fields(resource_metrics, ["resource", "scopeMetrics"]);
-        result = result.and_then(|()| visit(&read_resource(resource, rules), Encoded::Json(scopes)));
+        let mut identity = Identity::default();
+        for_each_attribute(fields(resource, ["attributes"])[0], &mut |key, value| identity.add(&key, &value.text()));
+        result = result.and_then(|()| visit(&read_resource(resource, rules), identity, Encoded::Json(scopes)));
     });
     result
 }

@@ -80,7 +80,7 @@ fn stored(body: &[u8], rules: &Rules, limits: TimeLimits) -> BTreeMap<Loss, u64>
     let mut sink = Sink::new(&mut builder, limits, Expired::default(), &|_| 0);
     sink.keep_losses(NOW.start(), &|_| true);
     for piece in Piece::all_of(&collected) {
-        piece.write(LossReason::Histogram, &mut sink);
+        piece.write(&mut sink);
     }
     sink.take_losses()
 }
@@ -215,7 +215,7 @@ fn an_export_does_not_count_while_a_source_counts_its_app() {
     for (to, expected) in [(None, 0), (Some(START), 1)] {
         let mut rules = rules();
         let periods = &mut Arc::make_mut(&mut rules.cluster).histograms;
-        let source = Some(PeriodSource::new(SourceId(1), "metrics"));
+        let source = Some(PeriodSource::new(SourceId(1), "metrics", START, []));
         periods.push(HistogramPeriod { to, source, ..periods[0].clone() });
         periods[0].apps = "*".to_owned();
         assert_eq!(collect(&body, Encoding::Json, &rules).unwrap().points.len(), expected);

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! `survey` and `collected` walk the body with `resources`. `protobuf` and `json` decode its points, `point` checks them, and `values`
-//! chooses the response times. `scraped` lets the points that a source has read take the same way.
+//! chooses the response times. Cumulative points first become deltas in `cumulative`, which gets its samples from `pushed` for an
+//! export, and from `scraped` for a source.
 
 mod attributes;
 #[cfg(test)]
@@ -14,14 +15,17 @@ mod cases;
 mod collected;
 #[cfg(test)]
 mod costs;
+mod cumulative;
 mod division;
 mod export;
 mod flaw;
+mod identity;
 mod json;
 #[cfg(test)]
 mod losses;
 mod point;
 mod protobuf;
+mod pushed;
 mod resources;
 mod scopes;
 mod scraped;
@@ -31,8 +35,13 @@ mod tests;
 mod values;
 
 pub use attributes::Shown;
+pub use cumulative::{
+    Counted, Counting, Name, Reading, Role, Sample, Samples, Skipped, Subtraction, YOUNG_MS, are_of_one_process,
+};
 pub use export::export;
 pub use flaw::Flaw;
+pub use identity::add_label;
+pub use pushed::Export;
 pub use resources::unit_ns;
-pub use scraped::{Conversion, ScrapedEvents, ScrapedPoint, repeated_scopes, scraped_instance};
-pub use survey::{Survey, survey};
+pub use scraped::{ScrapedPoint, repeated_scopes, scraped_instance};
+pub use survey::{Survey, Witness, survey};

@@ -22,7 +22,7 @@ const INTERVAL_NS_MAX: u64 = MS_PER_HOUR * NS_PER_MS;
 const SCALES: RangeInclusive<i32> = -10..=20;
 
 /// A sender that reads its counters one after the other can miss the requests in flight. This many are tolerated, or a tenth.
-const RACING_REQUESTS_MAX: u64 = 16;
+pub const RACING_REQUESTS_MAX: u64 = 16;
 
 /// The relative error that converting a unit or an index may add to the edge of a bucket.
 const EDGE_SLACK: f64 = 1e-9;
@@ -104,7 +104,7 @@ pub struct Exemplar<'a> {
     pub trace_id: Cow<'a, [u8]>,
 }
 
-impl Point<'_> {
+impl<'a> Point<'a> {
     pub fn is_empty(&self) -> bool {
         self.flags & NO_RECORDED_VALUE != 0 || (self.count == 0 && self.counts.iter().all(|count| *count == 0))
     }
@@ -133,7 +133,44 @@ impl Point<'_> {
         if self.end_ns.saturating_sub(self.start_ns) > INTERVAL_NS_MAX {
             return Err(Flaw::LongInterval);
         }
-        if self.count > REQUESTS_MAX || self.counts.len().max(self.bounds.len()) > BUCKETS_MAX {
+        self.new_requests(unit_ns)
+    }
+
+    /// Returns the upper edge and the requests of each bucket. A point without usable buckets has a single one.
+    pub fn buckets(&self) -> Vec<(f64, u64)> {
+        let counts = self.counts.iter().copied();
+        match self.exponential {
+            _ if !self.has_buckets() => vec![(f64::INFINITY, self.requests_max())],
+            None => self.bounds.iter().copied().chain([f64::INFINITY]).zip(counts).collect(),
+            Some(Exponential { scale, offset, zero_count, zero_threshold }) => {
+                let ends = (i64::from(offset) + 1..).map(|index| (index as f64 * (-f64::from(scale)).exp2()).exp2());
+                [(zero_threshold, zero_count)].into_iter().chain(ends.zip(counts)).collect()
+            }
+        }
+    }
+
+    /// Returns a delta of a cumulative point, with these requests in its [buckets](Point::buckets). Its extremes are unknown.
+    pub fn with_requests(mut self, counts: &[u64], sum: Option<f64>, times_ns: Range<u64>) -> Point<'a> {
+        let has_buckets = self.has_buckets();
+        match (&mut self.exponential, counts) {
+            _ if !has_buckets => {}
+            (Some(layout), [zeros, others @ ..]) => (layout.zero_count, self.counts) = (*zeros, others.to_vec()),
+            _ => self.counts = counts.to_vec(),
+        }
+        let count = counts.iter().fold(0, |total: u64, count| total.saturating_add(*count));
+        // A minimum of 0 says that the zeros of an exponential point are exact.
+        let min = self.min.filter(|min| *min == 0.0 && self.exponential.is_some());
+        Point { start_ns: times_ns.start, end_ns: times_ns.end, count, sum, min, max: None, ..self }
+    }
+
+    /// Like [`Point::distribution`] for requests that are proven to be new, however long their interval is.
+    pub fn new_requests(&self, unit_ns: f64) -> Result<(Distribution, BucketBounds), Flaw> {
+        if self.count > REQUESTS_MAX { Err(Flaw::TooLarge) } else { self.all_requests(unit_ns) }
+    }
+
+    /// Like [`Point::distribution`] for any number of requests, as a cumulative point has them.
+    pub fn all_requests(&self, unit_ns: f64) -> Result<(Distribution, BucketBounds), Flaw> {
+        if self.counts.len().max(self.bounds.len()) > BUCKETS_MAX {
             return Err(Flaw::TooLarge);
         }
         if self.has_negatives {
@@ -177,6 +214,14 @@ impl Point<'_> {
         let distribution = Distribution { buckets, count, sum_ns, has_min, has_max, exemplars };
         let bounds = bounds.with_lack_of_min(!has_min).with_lack_of_sum(!keeps_sum(&distribution));
         Ok((distribution, bounds))
+    }
+
+    fn has_buckets(&self) -> bool {
+        let is_filled = self.counts.iter().any(|count| *count > 0);
+        match self.exponential {
+            Some(layout) => is_filled || layout.zero_count > 0,
+            None => is_filled && (self.counts.len() == self.bounds.len() + 1 || !self.sparse.is_empty()),
+        }
     }
 
     fn explicit_buckets(&self, unit_ns: f64) -> Result<(Vec<Bucket>, BucketBounds), Flaw> {

@@ -1,5 +1,6 @@
 //! Finds the histograms in a binary `ExportMetricsServiceRequest`. The field numbers are those of `metrics.proto` in opentelemetry-proto 1.x.
 
+use super::identity::Identity;
 use super::point::{BUCKETS_MAX, Encoded, Exemplar, Exponential, Histogram, LIST_MAX, Point};
 use crate::protobuf::{key_and_value, read_resource, text_of};
 use crate::protocol::Malformed;
@@ -9,6 +10,8 @@ use crate::span::Detail;
 use crate::wire::{Fields, Value};
 
 const REQUEST_RESOURCE_METRICS: u64 = 1;
+const RESOURCE_METRICS_RESOURCE: u64 = 1;
+const RESOURCE_ATTRIBUTES: u64 = 1;
 const RESOURCE_METRICS_SCOPES: u64 = 2;
 const SCOPE_IDENTITY: u64 = 1;
 const SCOPE_METRICS: u64 = 2;
@@ -27,6 +30,8 @@ const POINT_END: u64 = 3;
 const POINT_COUNT: u64 = 4;
 const POINT_SUM: u64 = 5;
 const POINT_FLAGS: u64 = 10;
+
+const SUMMARY_ATTRIBUTES: u64 = 7;
 
 const EXPLICIT_COUNTS: u64 = 6;
 const EXPLICIT_BOUNDS: u64 = 7;
@@ -56,14 +61,25 @@ const EXEMPLAR_INTEGER: u64 = 6;
 pub fn for_each_resource<'a>(
     body: &'a [u8],
     rules: &Rules,
-    visit: &mut dyn FnMut(&Resource<'a>, Encoded<'a>) -> Result<(), Malformed>,
+    visit: &mut dyn FnMut(&Resource<'a>, Identity, Encoded<'a>) -> Result<(), Malformed>,
 ) -> Result<(), Malformed> {
     let mut request = Fields(body);
     while let Some(message) = request.find(REQUEST_RESOURCE_METRICS)? {
         // The points of an unreadable resource are rejected for their empty app.
-        visit(&read_resource(message, rules, Detail::Requests).unwrap_or_default(), Encoded::Protobuf(message))?;
+        let resource = read_resource(message, rules, Detail::Requests).unwrap_or_default();
+        visit(&resource, read_identity(message).unwrap_or_default(), Encoded::Protobuf(message))?;
     }
     Ok(())
+}
+
+fn read_identity(message: &[u8]) -> Result<Identity, Malformed> {
+    let mut identity = Identity::default();
+    let mut attributes = Fields(Fields(message).find(RESOURCE_METRICS_RESOURCE)?.unwrap_or_default());
+    while let Some(attribute) = attributes.find(RESOURCE_ATTRIBUTES)? {
+        let (key, value) = key_and_value(attribute)?;
+        text_of(value).unwrap_or_default().inspect(|value| identity.add(&String::from_utf8_lossy(key), value));
+    }
+    Ok(identity)
 }
 
 pub fn for_each_histogram<'a>(message: &'a [u8], visit: &mut dyn FnMut(Histogram<'a>)) -> Result<(), Malformed> {
@@ -91,7 +107,7 @@ pub fn for_each_point<'a>(
     Ok(())
 }
 
-/// Calls `visit` with the times and the count of each point of a summary.
+/// Calls `visit` with the attributes, the times and the count of each point of a summary.
 pub fn for_each_summary_point<'a>(
     summary: &'a [u8],
     visit: &mut dyn FnMut(Option<Point<'a>>),
@@ -104,6 +120,7 @@ pub fn for_each_summary_point<'a>(
                 (POINT_START, Value::Fixed64(ns)) => point.start_ns = ns,
                 (POINT_END, Value::Fixed64(ns)) => point.end_ns = ns,
                 (POINT_COUNT, Value::Fixed64(count)) => point.count = count,
+                (SUMMARY_ATTRIBUTES, Value::Bytes(pair)) => read_attribute(pair, &mut point)?,
                 _ => {}
             }
         }
@@ -159,12 +176,7 @@ fn read_point(message: &[u8], mut exponential: Option<Exponential>) -> Result<Po
                 point.max = Some(f64::from_bits(bits));
             }
             ((EXPLICIT_ATTRIBUTES, Value::Bytes(pair)), None)
-            | ((EXPONENTIAL_ATTRIBUTES, Value::Bytes(pair)), Some(_))
-                if point.attributes.len() < LIST_MAX =>
-            {
-                let (key, value) = key_and_value(pair)?;
-                point.attributes.extend(text_of(value)?.map(|value| (String::from_utf8_lossy(key), value)));
-            }
+            | ((EXPONENTIAL_ATTRIBUTES, Value::Bytes(pair)), Some(_)) => read_attribute(pair, &mut point)?,
             ((EXPLICIT_EXEMPLARS, Value::Bytes(one)), None) | ((EXPONENTIAL_EXEMPLARS, Value::Bytes(one)), Some(_))
                 if point.exemplars.len() < LIST_MAX =>
             {
@@ -189,6 +201,14 @@ fn read_point(message: &[u8], mut exponential: Option<Exponential>) -> Result<Po
         }
     }
     Ok(Point { exponential, ..point })
+}
+
+fn read_attribute<'a>(pair: &'a [u8], point: &mut Point<'a>) -> Result<(), Malformed> {
+    if point.attributes.len() < LIST_MAX {
+        let (key, value) = key_and_value(pair)?;
+        point.attributes.extend(text_of(value)?.map(|value| (String::from_utf8_lossy(key), value)));
+    }
+    Ok(())
 }
 
 /// Appends the numbers of a repeated field, which an encoder may pack or not.

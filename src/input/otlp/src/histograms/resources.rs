@@ -1,6 +1,7 @@
 //! Walks the resources of an `ExportMetricsServiceRequest`, and chooses the histograms of each that describe its requests.
 
 use super::flaw::Flaw;
+use super::identity::Identity;
 use super::point::{Encoded, Histogram, Point};
 use super::scopes::{merge_metrics, without_repeats};
 use super::values::Distribution;
@@ -34,6 +35,7 @@ const UNITS: [(&str, &str, f64); 4] =
 /// A resource. Its app may be invalid.
 pub struct Sender<'r, 'a> {
     pub resource: &'r Resource<'a>,
+    pub identity: Identity,
     /// The name under which its events are stored.
     pub app: String,
     /// When its exports count, unless a source does.
@@ -44,6 +46,16 @@ pub struct Sender<'r, 'a> {
     pub histograms: Vec<Histogram<'a>>,
     /// Some histograms that are not read, but are named like those of requests.
     lookalikes: Vec<Histogram<'a>>,
+}
+
+/// Which requests of a point count.
+#[derive(Debug, Clone, Default)]
+pub struct Scope {
+    /// The minutes in which its app counts from such histograms.
+    pub minutes: Vec<Range<Minute>>,
+    /// Whether a point that is only partly within them counts with its share of the time. Its requests may all be in the other part, where
+    /// spans count them too. So without a user's command, that share is lost instead.
+    pub is_divisible: bool,
 }
 
 impl<'a> Sender<'_, 'a> {
@@ -57,6 +69,17 @@ impl<'a> Sender<'_, 'a> {
                 .filter(|own| own.start.max(minutes.start) < own.end.min(minutes.end))
                 .collect()
         })
+    }
+
+    /// Returns what counts of the requests in some minutes.
+    pub fn scope(&self, minutes: &Range<Minute>) -> Scope {
+        let mut periods = self.periods.iter().filter(|period| period.overlaps(minutes));
+        Scope { minutes: self.switched(minutes), is_divisible: periods.any(|period| !period.is_automatic) }
+    }
+
+    /// Returns whether no period of its app has begun or will begin, apart from those that have ended.
+    pub fn is_unswitched(&self) -> bool {
+        self.periods.iter().chain(&self.taken).all(|period| period.to.is_some())
     }
 
     /// Returns a histogram with another name that has requests with a route, if it has none of the known ones.
@@ -79,11 +102,11 @@ pub fn for_each_sender<'a>(
     rules: &Rules,
     visit: &mut dyn FnMut(&Sender<'_, 'a>) -> Result<(), Malformed>,
 ) -> Result<(), Malformed> {
-    let mut visit_resource = |resource: &Resource<'a>, metrics: Encoded<'a>| {
+    let mut visit_resource = |resource: &Resource<'a>, identity: Identity, metrics: Encoded<'a>| {
         let app = resource.stored_app(rules);
         let (periods, taken): (Vec<_>, _) = rules.cluster.histograms_of(&app).partition(|period| period.is_of(None));
         let [histograms, lookalikes] = choose(metrics, periods.last().and_then(|period| period.metric.as_deref()))?;
-        visit(&Sender { resource, app, periods, taken, histograms, lookalikes })
+        visit(&Sender { resource, identity, app, periods, taken, histograms, lookalikes })
     };
     match encoding {
         Encoding::Protobuf => protobuf::for_each_resource(body, rules, &mut visit_resource),
@@ -127,9 +150,18 @@ fn is_lookalike(name: &str) -> bool {
 impl<'a> Histogram<'a> {
     /// Calls `visit` for each point that has requests, with `None` for a point that cannot be decoded.
     pub fn for_each_point(&self, visit: &mut dyn FnMut(Option<&Point<'a>>)) -> Result<(), Malformed> {
-        let mut unless_empty = |point: Option<Point<'a>>| {
-            if !point.as_ref().is_some_and(|point| point.is_empty() || !point.series().is_request()) {
+        self.for_each_owned_point(&mut |point| {
+            if point.as_ref().is_none_or(|point| point.series().is_request()) {
                 visit(point.as_ref());
+            }
+        })
+    }
+
+    /// Like [`Histogram::for_each_point`], also for the points that describe something else than requests.
+    pub fn for_each_owned_point(&self, visit: &mut dyn FnMut(Option<Point<'a>>)) -> Result<(), Malformed> {
+        let mut unless_empty = |point: Option<Point<'a>>| {
+            if !point.as_ref().is_some_and(Point::is_empty) {
+                visit(point);
             }
         };
         match self.points {
@@ -144,11 +176,14 @@ impl<'a> Histogram<'a> {
 
     /// Checks one of its points.
     pub fn distribution(&self, point: &Point<'_>) -> Result<(Distribution, BucketBounds), Flaw> {
+        let unit_ns = self.unit_ns(point)?;
+        if self.is_delta { point.distribution(unit_ns) } else { point.all_requests(unit_ns) }
+    }
+
+    /// Returns the nanoseconds of its unit, unless a point cannot count whatever its numbers are.
+    pub fn unit_ns(&self, point: &Point<'_>) -> Result<f64, Flaw> {
         if self.is_summary {
             return Err(Flaw::NoBuckets);
-        }
-        if !self.is_delta {
-            return Err(Flaw::Cumulative);
         }
         if !point.has_time() {
             return Err(Flaw::NoTime);
@@ -156,7 +191,7 @@ impl<'a> Histogram<'a> {
         if self.is_ambiguous {
             return Err(Flaw::SecondMetric);
         }
-        point.distribution(unit_ns(&self.name, &self.unit).ok_or(Flaw::UnknownUnit)?)
+        unit_ns(&self.name, &self.unit).ok_or(Flaw::UnknownUnit)
     }
 
     fn has_points(&self) -> bool {

@@ -32,6 +32,8 @@ pub struct Tally {
     sum_ns: f64,
     times_ns: Range<u64>,
     ports: BTreeSet<u16>,
+    /// By how many requests it may differ from an equal tally, however few it has.
+    racing: u64,
     /// Without their parameters, which each framework writes in its own way.
     routes: BTreeSet<String>,
 }
@@ -99,6 +101,9 @@ impl Tally {
                     && let Ok((distribution, _)) = histogram.distribution(point)
                 {
                     tally.add(point, distribution.sum_ns.unwrap_or(0.0));
+                    if !histogram.is_delta {
+                        tally.make_cumulative();
+                    }
                 }
             })?;
         }
@@ -120,6 +125,12 @@ impl Tally {
             self.count_with_route += point.count;
             self.routes.insert(fixed);
         }
+    }
+
+    /// Cumulative scopes begin at different times. Two that are wrongly taken for one lose nothing, because they differ more later.
+    pub fn make_cumulative(&mut self) {
+        self.times_ns.start = 0;
+        self.racing = RACING_MIN;
     }
 
     fn matches(&self, other: &Tally) -> bool {
@@ -155,7 +166,7 @@ impl Tally {
 
     fn has_counts_of(&self, other: &Tally) -> bool {
         surplus(&self.counts, &other.counts) + surplus(&other.counts, &self.counts)
-            <= self.count.max(other.count) / RACING_ONE_IN
+            <= self.racing.max(self.count.max(other.count) / RACING_ONE_IN)
     }
 
     fn has_other_ports(&self, other: &Tally) -> bool {

@@ -1,27 +1,19 @@
-//! Turns the points that a source has read from Prometheus into events, by the rules for those of an export. Pure.
+//! Gives the histograms that a source has read from Prometheus the same meaning as those of an export. Pure.
 
-use super::collected::{Collected, Requests, shared, text_bytes};
-use super::division::Division;
-use super::export::Piece;
+use super::cumulative::{Origin, Sample, Subtraction};
 use super::flaw::Flaw;
 use super::point::Point;
-use super::resources::unit_ns;
+use super::resources::{Scope, unit_ns};
 use super::scopes::{SCOPES_MAX, Tally, unrepeated};
-use super::survey::widen;
-use super::values::Distribution;
 use crate::instance::Instance;
+use crate::protocol::Encoding;
 use crate::resource::{Resource, ResourceBuilder};
 use crate::rules::Rules;
-use hourmark_model::domain::{
-    AppId, BucketBounds, EventTime, HistogramPeriod, LossReason, Minute, NS_PER_MS, Outcome, RouteTemplates,
-};
-use hourmark_model::format::SourceId;
-use hourmark_readers::Sink;
+use hourmark_model::domain::{AppId, Outcome, RouteTemplates};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::Arc;
 
-/// Some requests of one series.
+/// The requests of one series in one scrape.
 pub struct ScrapedPoint<'a> {
     /// Its name, which ends with the unit of the numbers.
     pub metric: &'a str,
@@ -31,24 +23,8 @@ pub struct ScrapedPoint<'a> {
     pub edges: &'a [(f64, f64)],
     /// The requests in each bucket.
     pub counts: &'a [u64],
-    /// Their total time.
-    pub sum: f64,
-}
-
-/// Collects the points of one batch.
-pub struct Conversion<'r> {
-    rules: &'r Rules,
-    source: SourceId,
-    /// The source's periods of each app so far.
-    periods: BTreeMap<String, Vec<&'r HistogramPeriod>>,
-    collected: Collected,
-    widened: Vec<HistogramPeriod>,
-}
-
-/// Events that fit into a batch.
-pub struct ScrapedEvents {
-    collected: Arc<Collected>,
-    piece: Arc<Piece>,
+    /// Their total time, unless the server lacks it.
+    pub sum: Option<f64>,
 }
 
 /// Returns the process with these resource attributes; `None` if the name of its app is invalid.
@@ -61,7 +37,9 @@ pub fn scraped_instance(attributes: &[(&str, &str)], rules: &Rules) -> Option<In
 pub fn repeated_scopes<'a, 'p>(points: impl Iterator<Item = (&'a str, ScrapedPoint<'p>)>) -> BTreeSet<&'a str> {
     let mut tallies: BTreeMap<&str, Tally> = BTreeMap::new();
     for (scope, point) in points {
-        tallies.entry(scope).or_default().add(&point.decoded(), point.sum * unit_ns(point.metric, "").unwrap_or(0.0));
+        let tally = tallies.entry(scope).or_default();
+        tally.add(&point.decoded(), point.sum.unwrap_or(0.0) * unit_ns(point.metric, "").unwrap_or(0.0));
+        tally.make_cumulative();
     }
     let (scopes, tallies): (Vec<_>, Vec<_>) = tallies.into_iter().take(SCOPES_MAX).unzip();
     let kept = unrepeated(&tallies, |place| place);
@@ -86,14 +64,14 @@ impl<'a> ScrapedPoint<'a> {
     /// Returns why no requests of its series could count.
     pub fn flaw(&self) -> Option<Flaw> {
         let is_lasting = |flaw: &Flaw| matches!(flaw, Flaw::UnknownUnit | Flaw::NoBuckets | Flaw::TooWide);
-        self.distribution(&self.decoded()).err().filter(is_lasting)
+        self.unit_ns().and_then(|unit_ns| self.decoded().all_requests(unit_ns)).err().filter(is_lasting)
     }
 
-    fn distribution(&self, decoded: &Point<'_>) -> Result<(Distribution, BucketBounds), Flaw> {
-        decoded.distribution(unit_ns(self.metric, "").ok_or(Flaw::UnknownUnit)?)
+    fn unit_ns(&self) -> Result<f64, Flaw> {
+        unit_ns(self.metric, "").ok_or(Flaw::UnknownUnit)
     }
 
-    /// The result has some short interval. A long one is suspicious only in an export, because a source has proven its requests new.
+    /// The result has some short interval.
     fn decoded(&self) -> Point<'a> {
         let ends = self.edges.first().zip(self.edges.last());
         let has_all_buckets = ends.is_some_and(|(first, last)| first.0.is_infinite() && last.1.is_infinite())
@@ -103,7 +81,7 @@ impl<'a> ScrapedPoint<'a> {
             start_ns: 1,
             end_ns: 2,
             count: self.counts.iter().fold(0, |total, count| total.saturating_add(*count)),
-            sum: Some(self.sum),
+            sum: self.sum,
             counts: self.counts.to_vec(),
             ..Point::default()
         };
@@ -114,75 +92,29 @@ impl<'a> ScrapedPoint<'a> {
     }
 }
 
-impl<'r> Conversion<'r> {
-    /// Begins a batch of a source.
-    pub fn new(rules: &'r Rules, source: SourceId) -> Conversion<'r> {
-        Conversion { rules, source, periods: BTreeMap::new(), collected: Collected::default(), widened: Vec::new() }
-    }
-
-    /// Adds the requests of a point within the times in which the source counts their app. `offset` is its place in the source.
-    ///
-    /// If the source has found a `flaw`, or the point has one, its requests become a loss, and the flaw is returned.
-    pub fn add(
+impl Subtraction<'_> {
+    /// Adds a scrape whose address it [takes](Subtraction::takes). `series_at` returns the resource attributes and the point of a reading.
+    pub fn add_scrape<'a>(
         &mut self,
-        attributes: &[(&str, &str)],
-        times_ms: Range<u64>,
-        offset: u64,
-        point: &ScrapedPoint<'_>,
-        flaw: Option<Flaw>,
-    ) -> Result<(), Flaw> {
-        let Conversion { rules, source, .. } = *self;
-        let resource = resource(attributes, rules);
-        AppId::check(&resource.app).map_err(|_| Flaw::Invalid)?;
-        let instance = Arc::new(Instance::of(&resource, rules));
-        let own = || rules.cluster.histograms_of(&instance.app).filter(|period| period.is_of(Some(source))).collect();
-        let periods = self.periods.entry(instance.app.clone()).or_insert_with(own);
-        let minutes = Minute::at(EventTime(times_ms.start))..Minute(Minute::at(EventTime(times_ms.end)).0 + 1);
-        let is_unread = |period: &HistogramPeriod| period.source.iter().all(|source| offset >= source.first_offset);
-        let periods = Vec::from_iter(periods.iter().filter(|period| period.overlaps(&minutes) && is_unread(period)));
-        let decoded = point.decoded();
-        if periods.is_empty() || !decoded.series().is_request() {
-            return Ok(());
+        sample: &Sample,
+        series_at: impl Fn(usize) -> (Vec<(&'a str, &'a str)>, ScrapedPoint<'a>),
+    ) {
+        let rules = self.rules;
+        let mut known_periods = None;
+        for gain in self.subtract(sample) {
+            let (attributes, point) = series_at(gain.place);
+            let resource = resource(&attributes, rules);
+            let instance = Arc::new(Instance::of(&resource, rules));
+            // Sources share their points, so each must count for the periods of the others too.
+            let of_sources =
+                || Vec::from_iter(rules.cluster.histograms_of(&instance.app).filter(|period| period.source.is_some()));
+            let periods = known_periods.get_or_insert_with(of_sources);
+            let minutes =
+                periods.iter().filter(|period| period.overlaps(&gain.minutes())).map(|period| period.minutes());
+            let scope = Scope { minutes: minutes.collect(), is_divisible: true };
+            let (point, unit_ns, encoding) = (point.decoded(), point.unit_ns(), Encoding::Protobuf);
+            self.keep(sample, gain, Origin { resource: &resource, instance, point, unit_ns, encoding, periods, scope });
         }
-        let switched = Vec::from_iter(periods.iter().map(|period| period.minutes()));
-        let (distribution, bounds) = match flaw.map_or_else(|| point.distribution(&decoded), Err) {
-            Ok(checked) => checked,
-            Err(_) if decoded.meaning(rules).is_none() => return Ok(()),
-            Err(flaw) => {
-                self.collected.losses.add_point(&instance, flaw, times_ms, decoded.count, &switched);
-                return Err(flaw);
-            }
-        };
-        periods.iter().for_each(|period| widen(&mut self.widened, period, &bounds));
-        self.collected.points.push(Requests {
-            app: resource.app.as_str().into(),
-            instance,
-            switched,
-            shared: shared(&resource, &decoded, rules, &mut self.collected.labels),
-            interval_ns: times_ms.start * NS_PER_MS..times_ms.end * NS_PER_MS,
-            distribution,
-            exemplars: Vec::new(),
-            text_bytes: text_bytes(&decoded),
-            seed: Some(offset),
-        });
-        Ok(())
-    }
-
-    /// Returns the events, and the periods whose bounds must be stored before them; `None` if they do not fit into a batch.
-    pub fn finish(self) -> Option<(ScrapedEvents, Vec<HistogramPeriod>)> {
-        let collected = Arc::new(self.collected);
-        let fits = Division::SCRAPED.pieces(&collected.points).len() <= 1;
-        let piece = Piece::new(&collected, 0..collected.points.len(), Division::SCRAPED);
-        fits.then_some((ScrapedEvents { collected, piece }, self.widened))
-    }
-}
-
-impl ScrapedEvents {
-    /// Gives `sink` the events and the losses. Returns the process and the requests of each point of which it has rejected any event.
-    pub fn write(&self, sink: &mut Sink<'_>) -> Vec<(Instance, u64)> {
-        let rejected =
-            self.piece.write(LossReason::Skipped, sink).into_iter().map(|place| &self.collected.points[place]);
-        rejected.map(|point| (Instance::clone(&point.instance), point.distribution.count)).collect()
     }
 }
 
@@ -195,45 +127,21 @@ fn resource<'a>(attributes: &[(&str, &'a str)], rules: &Rules) -> Resource<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::histograms::tests::switched;
-    use hourmark_model::domain::{Loss, PeriodSource};
-    use hourmark_model::format::BatchBuilder;
 
     fn point<'a>(route: &'a str, edges: &'a [(f64, f64)], counts: &'a [u64]) -> ScrapedPoint<'a> {
         let labels = vec![("http_route", route), ("http_response_status_code", "200")];
-        ScrapedPoint { metric: "request_seconds_by_view", labels, edges, counts, sum: 3.0 }
+        ScrapedPoint { metric: "request_seconds_by_view", labels, edges, counts, sum: Some(3.0) }
     }
 
     #[test]
     fn the_gaps_of_a_native_histogram_do_not_widen_its_bounds() {
         let point = point("/a", &[(0.25, 0.5), (2.0, 4.0)], &[2, 1]);
-        let (distribution, bounds) = point.distribution(&point.decoded()).unwrap();
+        let (distribution, bounds) = point.decoded().distribution(1e9).unwrap();
         assert_eq!(
             Vec::from_iter(distribution.buckets.iter().map(|bucket| bucket.high_ns)),
             [500_000_000, 4_000_000_000]
         );
         assert_eq!(bounds.width(), 2.0);
-    }
-
-    #[test]
-    fn skipped_requests_are_lost_unless_they_are_excluded_or_another_source_has_read_them() {
-        let source = SourceId(1);
-        let mut rules = Rules { exclude: vec!["/metrics".parse().unwrap()], ..switched(Minute(10)) };
-        Arc::make_mut(&mut rules.cluster).histograms[0].source =
-            Some(PeriodSource { first_offset: 5, ..PeriodSource::new(source, "metrics") });
-        let mut conversion = Conversion::new(&rules, source);
-        for (route, offset, result) in [("/a", 5, Err(Flaw::Unproven)), ("/a", 4, Ok(())), ("/metrics", 5, Ok(()))] {
-            let (attributes, point) = ([("service.name", "shop")], point(route, &[(0.5, 2.0)], &[400]));
-            // The first quarter is before the source's period.
-            assert_eq!(conversion.add(&attributes, 585_000..645_000, offset, &point, Some(Flaw::Unproven)), result);
-        }
-
-        let mut builder = BatchBuilder::default();
-        let mut sink = Sink::unlimited(&mut builder);
-        sink.keep_losses(EventTime(0), &|_| true);
-        conversion.finish().unwrap().0.write(&mut sink);
-        let loss = Loss { cause: Some("unproven"), ..Loss::new("shop", Minute(10), LossReason::Skipped) };
-        assert_eq!(sink.take_losses(), [(loss, 300)].into());
     }
 
     #[test]

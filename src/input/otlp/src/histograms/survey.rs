@@ -14,6 +14,7 @@ use crate::rules::Rules;
 use crate::unreported::Unreported;
 use hourmark_ingest::Error;
 use hourmark_model::domain::{AppId, BucketBounds, HistogramPeriod, Minute, NS_PER_MS};
+use hourmark_model::format::Address;
 use hourmark_readers::Reason;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -38,7 +39,13 @@ pub struct Survey {
     pub reporters: BTreeSet<Reporter>,
     /// The requests of those that have only a histogram with another name.
     pub unreported: Unreported,
-    /// The apps that get events.
+    /// For each app that does not count from histograms, the busiest stream that could count.
+    pub unswitched: BTreeMap<String, Witness>,
+    /// Where the cumulative points that count are stored.
+    pub addresses: BTreeSet<Address>,
+    /// The apps of these points.
+    pub cumulative_apps: BTreeSet<String>,
+    /// The apps that get events from deltas.
     pub counted_apps: BTreeSet<String>,
     /// The periods whose bounds do not hold for these events, with the bounds that do. They must be stored before the events.
     pub widened: Vec<HistogramPeriod>,
@@ -52,6 +59,17 @@ pub struct Survey {
     buckets: usize,
     /// The memory that these points take once they are collected.
     memory_bytes: usize,
+}
+
+/// A point that shows requests of an app, so that the app would have events in its time if it sent spans.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Witness {
+    /// Identifies its stream; `None` for a delta.
+    pub stream: Option<u64>,
+    /// Its requests.
+    pub count: u64,
+    /// When they have happened. It begins at 0 if that is unknown.
+    pub times_ms: Range<u64>,
 }
 
 /// Surveys an uncompressed `ExportMetricsServiceRequest`. Its cost depends only on the size of the body.
@@ -82,7 +100,7 @@ pub fn survey(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Survey, 
 impl Survey {
     /// Returns whether any point belongs to an app and a time that are switched to histograms.
     pub fn has_switched_points(&self) -> bool {
-        self.rejected > 0 || self.buckets > 0
+        self.rejected > 0 || self.buckets > 0 || !self.addresses.is_empty()
     }
 
     /// Returns the memory that the points need while they are stored. Fails if they are too many.
@@ -105,7 +123,17 @@ impl Survey {
         let mut shown = self.shown.get(&sender.app).copied().unwrap_or_default();
         histogram.for_each_point(&mut |point| {
             point.into_iter().for_each(|point| shown.add(point));
+            if let Some(point) = point.filter(|_| sender.is_unswitched()) {
+                self.note_witness(sender, histogram, point, rules);
+            }
+            if let Some(point) = point.filter(|point| !histogram.is_delta && point.has_time() && rules.stores_points) {
+                // A point is checked when it has new requests. The first one shows what is wrong with all of them.
+                first_flaw.get_or_insert_with(|| histogram.distribution(point).err());
+                return self.note_address(sender, point);
+            }
             let checked = point.ok_or(Flaw::Invalid).and_then(|point| histogram.distribution(point));
+            let checked =
+                checked.and_then(|checked| if histogram.is_delta { Ok(checked) } else { Err(Flaw::Cumulative) });
             first_flaw = Some(first_flaw.flatten().or(checked.as_ref().err().copied()));
             let minutes = point.filter(|point| point.has_time()).map_or(UNKNOWN_TIME, |point| point.minutes());
             match checked {
@@ -140,6 +168,26 @@ impl Survey {
         Ok(())
     }
 
+    fn note_address(&mut self, sender: &Sender<'_, '_>, point: &Point<'_>) {
+        if sender.address_of(point).is_some_and(|address| self.addresses.insert(address)) {
+            self.cumulative_apps.insert(sender.app.clone());
+        }
+    }
+
+    fn note_witness(&mut self, sender: &Sender<'_, '_>, histogram: &Histogram<'_>, point: &Point<'_>, rules: &Rules) {
+        let is_busiest = self
+            .unswitched
+            .get(&sender.app)
+            .map_or(self.unswitched.len() < SERVICES_MAX, |known| known.count < point.count);
+        if is_busiest && rules.stores_points && point.meaning(rules).is_some() && histogram.distribution(point).is_ok()
+        {
+            let stream =
+                (!histogram.is_delta).then(|| histogram.series_of(point) ^ sender.identity.hash ^ point.start_ns);
+            let times_ms = point.start_ns / NS_PER_MS..point.end_ns / NS_PER_MS;
+            self.unswitched.insert(sender.app.clone(), Witness { stream, count: point.count, times_ms });
+        }
+    }
+
     /// Rejects the points of a resource without a valid app, unless no app is switched. The resource may belong to any of them.
     fn reject_nameless(&mut self, sender: &Sender<'_, '_>, rules: &Rules) -> Result<(), Malformed> {
         if !rules.cluster.histograms.iter().any(|period| period.overlaps(&UNKNOWN_TIME)) {
@@ -159,7 +207,7 @@ impl Survey {
         }
     }
 
-    fn reject(&mut self, explain: impl FnOnce() -> String) {
+    pub(super) fn reject(&mut self, explain: impl FnOnce() -> String) {
         if self.rejected == 0 {
             self.rejection = explain();
         }

@@ -8,8 +8,8 @@ use super::survey::survey;
 use super::values::Value;
 use crate::{Encoding, Rules};
 use hourmark_model::domain::{
-    BucketBounds, HistogramPeriod, LossReason, Minute, OtlpSettings, Outcome, OutcomeKind, Quantile, ResponseTime,
-    Rollup, SketchConfig, Statistic,
+    BucketBounds, HistogramPeriod, Minute, OtlpSettings, Outcome, OutcomeKind, Quantile, ResponseTime, Rollup,
+    SketchConfig, Statistic,
 };
 use hourmark_model::format::{Batch, BatchBuilder, WEIGHTED_BATCH_BYTES_MAX};
 use hourmark_readers::Sink;
@@ -259,14 +259,7 @@ fn one_very_slow_request_does_not_make_the_others_slow() {
 
 /// Returns rules under which `shop` is switched from `from` on.
 pub(super) fn switched(from: Minute) -> Rules {
-    let period = HistogramPeriod {
-        apps: "shop".to_owned(),
-        from,
-        to: None,
-        metric: None,
-        bounds: BucketBounds::NARROWEST,
-        source: None,
-    };
+    let period = HistogramPeriod::new("shop", from);
     Rules {
         cluster: Arc::new(OtlpSettings { histograms: vec![period], ..OtlpSettings::default() }),
         ..Rules::default()
@@ -297,7 +290,7 @@ pub(super) fn events_of(body: &[u8], rules: &Rules) -> (Vec<(String, u64)>, usiz
     let whole = Piece::whole(&Arc::new(collect(body, Encoding::Json, rules).unwrap())).unwrap();
     let mut builder = BatchBuilder::default();
     let mut sink = Sink::unlimited(&mut builder);
-    assert!(whole.write(LossReason::Histogram, &mut sink).is_empty());
+    assert!(whole.write(&mut sink).is_empty());
     let (batches, _) = sink.finish();
     let batch = Batch::decode(&batches[0].2).unwrap();
     let mut events = Vec::new();

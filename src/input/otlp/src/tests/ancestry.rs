@@ -3,7 +3,7 @@
 use super::workers::child;
 use super::{read, resource};
 use crate::Rules;
-use hourmark_model::domain::{BucketBounds, CALL_SITE_LABEL, CallSite, HistogramPeriod, Minute, OtlpSettings};
+use hourmark_model::domain::{CALL_SITE_LABEL, CallSite, HistogramPeriod, Minute, OtlpSettings};
 use hourmark_model::format::Batch;
 use serde_json::{Value, json};
 
@@ -64,15 +64,7 @@ fn the_calls_of_an_excluded_request_belong_to_no_route() {
 
 #[test]
 fn the_http_spans_of_an_app_with_histograms_do_not_count_and_keep_their_calls() {
-    let bounds = BucketBounds::NARROWEST;
-    let histograms = vec![HistogramPeriod {
-        apps: "call*".to_owned(),
-        from: Minute(0),
-        to: None,
-        metric: None,
-        bounds,
-        source: None,
-    }];
+    let histograms = vec![HistogramPeriod::new("call*", Minute(0))];
     let rules = Rules { cluster: OtlpSettings { histograms, ..OtlpSettings::default() }.into(), ..Rules::default() };
     let rpc = child(3, (2, 0, 0, &[]), &json!({"rpc.method": "Cart/Add"}));
     let spans = [query(2, 1), request(1, 0, "/orders"), rpc];

@@ -7,8 +7,8 @@ use cluster_base::{Offset, PartitionId};
 use hourmark_auth::Workers;
 use hourmark_metrics::{Metrics, Overload, Resource};
 use hourmark_model::domain::{
-    AppId, BucketBounds, Event, EventTime, Expiry, HistogramPeriod, Hour, Minute, OtlpSettings, PeriodSource,
-    QuarterHour, ResponseTime, Retention, Rollup, Route, SketchConfig, Window, slot_of,
+    AppId, Event, EventTime, Expiry, HistogramPeriod, Hour, Minute, OtlpSettings, PeriodSource, QuarterHour,
+    ResponseTime, Retention, Rollup, Route, SketchConfig, Window, slot_of,
 };
 use hourmark_model::format::{SourceId, StoredRollup};
 use hourmark_query::{
@@ -502,12 +502,8 @@ impl Conditions for Fake {
 
     fn otlp_settings(&self) -> Option<Arc<OtlpSettings>> {
         let period = |((app, _), id): (&(AppId, EventTime), u64)| HistogramPeriod {
-            apps: app.as_str().to_owned(),
-            from: Minute(0),
-            to: None,
-            metric: None,
-            bounds: BucketBounds::NARROWEST,
-            source: Some(PeriodSource::new(SourceId(id), "prometheus")),
+            source: Some(PeriodSource::new(SourceId(id), "prometheus", Minute(0), [])),
+            ..HistogramPeriod::new(app.as_str(), Minute(0))
         };
         let histograms = self.sources.iter().zip(0..).map(period).collect();
         Some(Arc::new(OtlpSettings { histograms, ..OtlpSettings::default() }))

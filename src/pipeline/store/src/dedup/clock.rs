@@ -167,10 +167,13 @@ impl Identities {
             postpone_dates(&mut self.producers, hours, hour);
             postpone_dates(&mut self.ingest_nodes, hours, hour);
             postpone_dates(&mut self.bodies.pages, hours, hour);
+            postpone_dates(&mut self.points.pages, hours, hour);
         }
         correct_dates(&mut self.producers, hour);
         correct_dates(&mut self.ingest_nodes, hour);
         correct_dates(&mut self.bodies.pages, hour);
+        correct_dates(&mut self.points.pages, hour);
+        self.points.expire(self.clock.hours());
         self.bodies.correct_names(self.clock.stamp_ms, offset);
     }
 }

@@ -17,6 +17,7 @@
 //! - Requests that are identified by their body have rules of their own, see `bodies.rs` and `stored/shared_home.rs`.
 //! - Only a few batches of each Kafka producer are remembered, see `kafka.rs`.
 //! - The offsets of sources are never forgotten, see `sources.rs`.
+//! - The points of cumulative histograms are forgotten after a day of silence, see `points.rs`.
 //!
 //! A restore adds the requests of a backup, see `restore.rs`.
 //!
@@ -27,6 +28,7 @@ mod body_page;
 mod capacity;
 pub mod clock;
 mod kafka;
+mod points;
 mod producer_slot;
 mod restore;
 pub mod sequence_windows;
@@ -36,6 +38,7 @@ mod sources;
 pub use body_page::BodyPage;
 pub use capacity::{PRODUCER_CAPACITY, PRODUCERS_MAX, ProducerUsage, capacity_share};
 pub use clock::{Lead, LogClock, MarkedTime, Shift, lead_after_repair};
+pub use points::{PointsPage, points_records};
 pub use producer_slot::ProducerSlot;
 pub use restore::{body_records, requests_records, source_offsets};
 
@@ -48,6 +51,7 @@ use hourmark_model::format::codec::{Reader, put_varint};
 use hourmark_model::format::{
     Envelope, Error, PARTS_MAX, RequestId, RequestKey, RestorePhase, SourceId, TopicOffsets, WriteId, WriteResult,
 };
+use points::{POINTS_TABLE_BYTES_MAX, Points};
 use sequence_windows::{SequenceWindow, SequenceWindows, Slot};
 use sources::SourceRows;
 use std::collections::BTreeMap;
@@ -161,6 +165,8 @@ pub struct Identities {
     pub ingest_nodes: SequenceWindows<IngestNodeSlot>,
     /// The requests that are identified by their body.
     pub bodies: Bodies,
+    /// The last counted points of cumulative histograms.
+    pub points: Points,
     /// The log's clock.
     pub clock: LogClock,
     /// How far the partition has been restored.
@@ -209,6 +215,7 @@ impl Identities {
             producers: SequenceWindows::new(),
             ingest_nodes: SequenceWindows::new(),
             bodies: Bodies::new(),
+            points: Points::new(POINTS_TABLE_BYTES_MAX),
             clock: LogClock::default(),
             restore_phase: RestorePhase::None,
             shortening: ShorteningOrder::default(),
@@ -222,6 +229,7 @@ impl Identities {
             producers: self.producers.untracked(),
             ingest_nodes: self.ingest_nodes.untracked(),
             bodies: self.bodies.untracked(),
+            points: self.points.untracked(),
             clock: self.clock,
             restore_phase: self.restore_phase,
             shortening: self.shortening.clone(),
@@ -236,12 +244,13 @@ impl Identities {
         self.ingest_nodes.take_dirty();
         self.bodies.pages.take_dirty();
         self.bodies.index_all();
+        self.points.finish_loading();
         self.shortening = ShorteningOrder::of(&self.producers);
     }
 
     /// Returns how many rows have changed since the last flush.
     pub fn dirty(&self) -> usize {
-        self.producers.dirty() + self.ingest_nodes.dirty() + self.bodies.pages.dirty()
+        self.producers.dirty() + self.ingest_nodes.dirty() + self.bodies.pages.dirty() + self.points.pages.dirty()
     }
 
     /// Returns the limits of the tables.
@@ -251,7 +260,7 @@ impl Identities {
 
     /// Returns the XOR of the hashes of everything that is remembered.
     pub fn digest(&self) -> u64 {
-        self.producers.digest() ^ self.ingest_nodes.digest() ^ self.bodies.pages.digest()
+        self.producers.digest() ^ self.ingest_nodes.digest() ^ self.bodies.pages.digest() ^ self.points.pages.digest()
     }
 
     /// Returns the next offset of each topic partition for which a source has committed a range.
@@ -370,6 +379,12 @@ impl Identities {
                 self.source_rows(source, offset).commit(topic_partition, offsets.clone(), revision, origin)
             }
             WriteId::SourceFence { source, revision } => self.source_rows(source, offset).fence(revision),
+            WriteId::Points(ref write) => match write.source {
+                Some((source, revision)) if self.source_rows(source, offset).is_fenced(revision) => {
+                    DedupResult::Expired
+                }
+                _ => self.points.change(&write.changes, self.clock.hours(), offset),
+            },
             WriteId::Malformed(_) => DedupResult::Expired,
         }
     }

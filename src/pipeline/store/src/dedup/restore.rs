@@ -107,8 +107,10 @@ impl Identities {
         match &step.action {
             RestoreAction::Add { records, .. } => {
                 for record in records {
-                    if let Record::Requests(record) = record {
-                        merge(self, record, offset);
+                    match record {
+                        Record::Requests(record) => merge(self, record, offset),
+                        Record::Points(record) => self.points.restore(record, offset),
+                        Record::Rollups(_) => {}
                     }
                 }
             }

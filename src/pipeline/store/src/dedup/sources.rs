@@ -29,6 +29,11 @@ impl<T: Slot> SourceRows<'_, T> {
         DedupResult::Accepted
     }
 
+    /// Returns whether the source was paused or removed after this revision.
+    pub fn is_fenced(&self, revision: u64) -> bool {
+        self.get(SourceRow::Fence).is_some_and(|fence| revision < fence) && !planted::has("ignores-fences")
+    }
+
     /// Accepts a range unless it is empty or fenced. If its topic partition has a stored offset, the range must also begin there. For
     /// example, after `0..100` was accepted, `100..150` is accepted, but `90..150` and `110..150` are rejected as expired.
     pub fn commit(
@@ -38,11 +43,9 @@ impl<T: Slot> SourceRows<'_, T> {
         revision: u64,
         origin: RecordOrigin,
     ) -> DedupResult {
-        let is_fenced =
-            self.get(SourceRow::Fence).is_some_and(|fence| revision < fence) && !planted::has("ignores-fences");
         let stored = self.get(SourceRow::Offset(topic_partition));
         let continues = stored.is_none_or(|stored| stored == range.start) || planted::has("overlapping-ranges");
-        if is_fenced || range.is_empty() || !continues {
+        if self.is_fenced(revision) || range.is_empty() || !continues {
             return DedupResult::Expired;
         }
         self.raise(SourceRow::Offset(topic_partition), range.end);

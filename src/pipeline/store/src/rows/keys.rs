@@ -22,6 +22,7 @@
 //! | 11 | [bucket](Bucket::to_bytes) | the list of its segments. In a snapshot, the key of a series follows, and the value is a chunk |
 //! | 12, 13 | as for 3 and 4, with the name of a generation of bodies | its head, and one of its pages |
 //! | 14 | number of a file of events (8, big endian) | its index. A snapshot has [its pages](crate::events::transfer) instead |
+//! | 15, 16 | as for 3 and 4, with an address of the table of points | its head, and one page of its value |
 //!
 //! A *generation* is one complete set of a partition's rows. A snapshot is installed into a new generation. Changing the row that names the
 //! current generation then replaces the whole state atomically.
@@ -65,6 +66,10 @@ pub enum RowKind {
     BodyPage = 13,
     /// A file of retained events.
     Events = 14,
+    /// Head of an address in the table of points.
+    PointsHead = 15,
+    /// Page of its value.
+    PointsPage = 16,
 }
 
 /// The number of a complete set of a partition's rows. The first is 1.
@@ -217,6 +222,8 @@ pub fn kind(suffix: &[u8]) -> Option<RowKind> {
         RowKind::BodyHead,
         RowKind::BodyPage,
         RowKind::Events,
+        RowKind::PointsHead,
+        RowKind::PointsPage,
     ];
     kinds.into_iter().find(|kind| suffix.first() == Some(&(*kind as u8)))
 }

@@ -9,7 +9,7 @@
 //! | 2 end, the last chunk | number of rows in all (varint) |
 //!
 //! The rows are sent in this order:
-//! 1. The windows of producers, of ingest nodes and of bodies. The head of each window precedes its chunks.
+//! 1. The windows of producers, of ingest nodes, of bodies and of points. The head of each window precedes its chunks.
 //! 2. The hours of apps.
 //! 3. The chunks of routes and minutes.
 //! 4. The [retained events](crate::events::transfer).
@@ -30,7 +30,7 @@ use super::error::{Error, damaged};
 use super::rows::Row;
 use super::state::{Condition, PartitionState, Shared};
 use crate::dedup::sequence_windows::{Owner, SequenceWindow, Slot};
-use crate::dedup::{BodyPage, IngestNodeSlot, ProducerSlot};
+use crate::dedup::{BodyPage, IngestNodeSlot, PointsPage, ProducerSlot};
 use crate::delete::tombstones::Tombstones;
 use crate::events::transfer;
 use crate::rows::keys;
@@ -72,6 +72,7 @@ pub struct Capture {
     producers: BTreeMap<Owner, Arc<SequenceWindow<ProducerSlot>>>,
     ingest_nodes: BTreeMap<Owner, Arc<SequenceWindow<IngestNodeSlot>>>,
     bodies: BTreeMap<Owner, Arc<SequenceWindow<BodyPage>>>,
+    points: BTreeMap<Owner, Arc<SequenceWindow<PointsPage>>>,
     /// Rows of quarantined entries that may not be in the row store.
     quarantined: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The offsets of the entries in `quarantined`, and of released ones. The row store may still have their earlier versions.
@@ -94,6 +95,7 @@ enum Stage {
     Producers,
     IngestNodes,
     Bodies,
+    Points,
     Rollups,
     Segments,
     Events,
@@ -128,6 +130,7 @@ impl PartitionState {
             producers: inner.identities_at_consumed.producers.owners().clone(),
             ingest_nodes: inner.identities_at_consumed.ingest_nodes.owners().clone(),
             bodies: inner.identities_at_consumed.bodies.pages.owners().clone(),
+            points: inner.identities_at_consumed.points.pages.owners().clone(),
             quarantined: unwritten.quarantined.values().flatten().flat_map(quarantine::rows).collect(),
             unwritten_entries: unwritten.quarantined.keys().copied().collect(),
             quarantine_changes: inner.quarantine_changes,
@@ -241,6 +244,11 @@ impl Capture {
         self.bodies.pop_first()
     }
 
+    /// Takes the next address of the table of points.
+    pub fn next_points(&mut self) -> Option<(Owner, Arc<SequenceWindow<PointsPage>>)> {
+        self.points.pop_first()
+    }
+
     /// Returns the XOR of the hashes of the rows of quarantined entries. This skips all chunks that have not been read yet. Blocks.
     pub fn quarantine_digest(&mut self) -> Result<u64, Error> {
         self.stage = Stage::Quarantined(vec![RowKind::Quarantined as u8]);
@@ -282,6 +290,10 @@ impl Capture {
             },
             Stage::Bodies => match self.next_bodies() {
                 Some((owner, window)) => (window_rows(&owner, &window, BODY_KINDS), Stage::Bodies),
+                None => (Vec::new(), Stage::Points),
+            },
+            Stage::Points => match self.next_points() {
+                Some((owner, window)) => (window_rows(&owner, &window, POINTS_KINDS), Stage::Points),
                 None => (Vec::new(), Stage::Rollups),
             },
             Stage::Rollups => match self.next_rollups()? {
@@ -388,6 +400,7 @@ const SNAPSHOT_LEVEL: u16 = 23;
 
 const PRODUCER_KINDS: [RowKind; 2] = [RowKind::ProducerHead, RowKind::ProducerChunk];
 const BODY_KINDS: [RowKind; 2] = [RowKind::BodyHead, RowKind::BodyPage];
+const POINTS_KINDS: [RowKind; 2] = [RowKind::PointsHead, RowKind::PointsPage];
 const INGEST_NODE_KINDS: [RowKind; 2] = [RowKind::IngestNodeHead, RowKind::IngestNodeChunk];
 
 /// The rows of a window, its head first.

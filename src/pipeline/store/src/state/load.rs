@@ -105,6 +105,8 @@ pub fn identities(
         RowKind::IngestNodeChunk,
         RowKind::BodyHead,
         RowKind::BodyPage,
+        RowKind::PointsHead,
+        RowKind::PointsPage,
     ] {
         let prefix = keys::key(id, generation, &[kind as u8]);
         for_each(rows, &prefix, &prefix_end(&prefix), |(key, value)| {
@@ -181,6 +183,8 @@ pub fn window_row(identities: &mut Identities, suffix: &[u8], value: &[u8]) -> R
         Some(RowKind::IngestNodeChunk) => chunk(&mut identities.ingest_nodes, suffix, value),
         Some(RowKind::BodyHead) => head(&mut identities.bodies.pages, &suffix[1..], value),
         Some(RowKind::BodyPage) => chunk(&mut identities.bodies.pages, suffix, value),
+        Some(RowKind::PointsHead) => head(&mut identities.points.pages, &suffix[1..], value),
+        Some(RowKind::PointsPage) => chunk(&mut identities.points.pages, suffix, value),
         _ => Err("it is not a deduplication row".to_owned()),
     }
 }

@@ -305,6 +305,16 @@ impl PartitionState {
         self.shared.lock().identities_at_applied.source_offsets(source)
     }
 
+    /// Returns the stored points of an address, as of `applied`; `None` if it is new and the table has no room for it.
+    pub fn points(&self, address: hourmark_model::format::Address) -> Option<bytes::Bytes> {
+        self.shared.lock().identities_at_applied.points.find(address)
+    }
+
+    /// Returns about how much memory the table of points takes.
+    pub fn points_bytes(&self) -> u64 {
+        self.shared.lock().identities_at_applied.points.bytes()
+    }
+
     /// Returns which parts of the entry at `offset` count; `None` if the entry is not between `consumed` and `applied`.
     pub fn acceptance(&self, offset: Offset) -> Option<Acceptance> {
         let inner = self.shared.lock();

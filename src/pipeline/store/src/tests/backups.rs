@@ -112,7 +112,7 @@ pub async fn restored_copy(original: &Replica) -> Replica {
 fn rollups(records: Vec<Record>) -> Vec<RollupsRecord> {
     let rollups = records.into_iter().filter_map(|record| match record {
         Record::Rollups(record) => Some(record),
-        Record::Requests(_) => None,
+        Record::Requests(_) | Record::Points(_) => None,
     });
     let mut rollups: Vec<RollupsRecord> = rollups.collect();
     rollups.sort_by_key(|record| (record.period, record.app.clone(), record.route.clone()));

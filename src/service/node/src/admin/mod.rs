@@ -206,6 +206,10 @@ impl Source for NodeSource {
         self.query.scrape(prefix, apps_max).await
     }
 
+    fn points_bytes(&self) -> BTreeMap<u16, u64> {
+        self.store.partitions().iter().map(|partition| (partition.id().0, partition.points_bytes())).collect()
+    }
+
     fn body_horizon_seconds(&self) -> Option<u64> {
         self.store.partitions().iter().map(|partition| partition.body_horizon().as_secs()).min()
     }

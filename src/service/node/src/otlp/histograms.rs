@@ -7,8 +7,8 @@ use crate::setting_changes;
 use futures::future::join;
 use hourmark_admin_api::{HistogramSender, HistogramSwitch};
 use hourmark_cluster_settings::Settings;
-use hourmark_model::domain::{EventTime, HistogramPeriod, Minute, PeriodSource};
-use hourmark_model::format::SourceDefinitions;
+use hourmark_model::domain::{EventTime, HistogramPeriod, Minute};
+use hourmark_model::format::{SourceDefinitions, SourceId};
 use hourmark_query::Conditions as _;
 use hourmark_query::error::Error;
 use hourmark_query::request::Consistency;
@@ -33,14 +33,14 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 pub struct Switch<'a> {
     apps: &'a str,
     requested: &'a HistogramSwitch,
-    source: Option<PeriodSource>,
+    source: Option<(SourceId, &'a str)>,
     at: Minute,
 }
 
 impl Switch<'_> {
     /// See [`HistogramSwitch::apply`].
     pub fn apply(&self, periods: &mut Vec<HistogramPeriod>) -> Result<Range<Minute>, Problem> {
-        self.requested.apply(self.apps, self.at, self.source.as_ref(), periods).map_err(rejection)
+        self.requested.apply(self.apps, self.at, self.source, periods).map_err(rejection)
     }
 
     fn filter(&self) -> AppFilter {
@@ -96,9 +96,12 @@ impl Otlp {
         Ok((switches, warnings))
     }
 
-    fn period_source(&self, name: &str) -> Result<PeriodSource, Problem> {
+    fn period_source<'a>(&self, name: &'a str) -> Result<(SourceId, &'a str), Problem> {
+        if !self.rules().stores_points {
+            return Err(rejection("an app can be switched to a source once all nodes are upgraded".to_owned()));
+        }
         let sources = SourceDefinitions::decode(&self.cluster.sources().1).unwrap_or_default();
-        let source = sources.prometheus.get(name).map(|source| PeriodSource::new(source.id, name));
+        let source = sources.prometheus.get(name).map(|source| (source.id, name));
         source.ok_or_else(|| {
             rejection(format!("no source that reads Prometheus is named {name:?}: run `hourmark source list`"))
         })

@@ -1,5 +1,6 @@
 //! Connects the routes of OTLP with the cluster's settings and apps.
 
+mod automatic;
 mod histograms;
 mod losses;
 mod rejected;
@@ -8,6 +9,7 @@ mod scraped;
 mod uncounted;
 mod unreported;
 
+pub use automatic::Automatic;
 pub use roots::Roots;
 
 use super::senders::{ContentNote, HistogramNote, Instances, Senders};
@@ -22,11 +24,12 @@ use hourmark_auth::{KnownApps, RequestQuota, Scope};
 use hourmark_cluster_settings::{CurrentSettings, Settings};
 use hourmark_kafka::values::SpanRules;
 use hourmark_model::domain::{HistogramPeriod, WeightLimit};
+use hourmark_model::features::FEATURE_LEVEL;
 use hourmark_node_config::OtlpConfig;
 use hourmark_query::{Conditions as _, Query};
 use hourmark_routes::admin::OtlpAdmin;
 use hourmark_server::http::Problem;
-use hourmark_server::ingest::otlp::{Flaw, Host, Reporter, Rules, Shown, Unreported};
+use hourmark_server::ingest::otlp::{Flaw, Host, Reporter, Rules, Shown, Unreported, Witness};
 use hourmark_sources::Lags;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -65,6 +68,7 @@ pub struct Otlp {
     pub uncounted: Mutex<Vec<String>>,
     /// Held while the bounds of buckets are widened. After a switch, all senders need that at the same time.
     pub widening: tokio::sync::Mutex<()>,
+    pub automatic: Automatic,
     pub apps: KnownApps,
     pub query: Query,
     pub lags: Lags,
@@ -103,6 +107,7 @@ impl Host for Otlp {
             cluster: settings.otlp.clone(),
             splits_environments: settings.labels.split_environments,
             trusted_weights: self.roots.trusted(),
+            stores_points: self.cluster.feature_level() >= FEATURE_LEVEL,
             ..self.rules.clone()
         }
     }
@@ -132,8 +137,13 @@ impl Host for Otlp {
     fn note_unreported(&self, mut export: Unreported) {
         // The histograms of a source reach no node over OTLP.
         let settings = self.rules().cluster;
-        export.losses.retain(|lost| settings.source_of(&lost.instance.app, lost.minute).is_none());
+        export.losses.retain(|lost| settings.sources_of(&lost.instance.app, lost.minute).next().is_none());
+        self.automatic.note_spans(&settings, &export.losses);
         self.instances.note_unreported(export);
+    }
+
+    async fn count_without_spans(&self, apps: BTreeMap<String, Witness>, key: &RequestQuota) -> Result<bool, Problem> {
+        self.begin_periods(apps, key).await
     }
 
     async fn widen_buckets(&self, periods: &[HistogramPeriod]) -> Result<(), Problem> {

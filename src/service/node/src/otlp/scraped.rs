@@ -9,6 +9,7 @@ use hourmark_prometheus::Periods;
 use hourmark_query::Conditions as _;
 use hourmark_scan::AppFilter;
 use hourmark_server::ingest::otlp::{Host, Rules};
+use std::ops::Range;
 use std::sync::Arc;
 use tokio::time::sleep;
 
@@ -18,10 +19,10 @@ impl hourmark_prometheus::Host for Otlp {
         Host::rules(self)
     }
 
-    async fn has_events(&self, app: &str, from: Minute) -> Result<bool, String> {
+    async fn has_events(&self, app: &str, minutes: Range<Minute>) -> Result<bool, String> {
         // The clock of a sender can be ahead.
         let end = Minute::all_of(Minute::at(self.settings.now()).next_hour()).end;
-        self.has_events_in(AppFilter::new(app.to_owned(), false), from..end)
+        self.has_events_in(AppFilter::new(app.to_owned(), false), minutes.start..minutes.end.min(end))
             .await
             .map_err(|problem| problem.detail.into_string())
     }

@@ -1,4 +1,4 @@
-//! Warns of the apps that send request histograms, but are not switched and have no events.
+//! Warns of the apps that send request histograms, but have no events, as when their points cannot count.
 //!
 //! The warning ends 10 minutes after the last such export at the latest.
 

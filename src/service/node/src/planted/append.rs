@@ -7,8 +7,10 @@ use cluster::PartitionId;
 use cluster::environment::Tasks;
 use cluster::planted::has;
 use hourmark_auth::KnownApps;
+use hourmark_ingest::Replica;
 use hourmark_ingest::{AppendError, Confirmation, EventLog, KeptFields, Lane};
 use hourmark_model::domain::{Coverage, DedupResult, DedupResults, Expiry, RouteTemplates};
+use hourmark_model::format::Address;
 use hourmark_model::format::Entry;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -84,8 +86,8 @@ impl EventLog for Faulty {
         self.append.confirmation()
     }
 
-    fn stores_losses(&self) -> bool {
-        self.append.stores_losses()
+    fn is_upgraded(&self) -> bool {
+        self.append.is_upgraded()
     }
 
     fn stores_calls(&self) -> bool {
@@ -94,6 +96,16 @@ impl EventLog for Faulty {
 
     fn splits_environments(&self) -> bool {
         self.append.splits_environments()
+    }
+
+    async fn points(
+        &self,
+        partition: PartitionId,
+        replica: Replica,
+        addresses: &[Address],
+        deadline: Instant,
+    ) -> Result<Vec<Option<Bytes>>, AppendError> {
+        self.append.points(partition, replica, addresses, deadline).await
     }
 
     async fn append(

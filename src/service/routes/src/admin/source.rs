@@ -115,6 +115,9 @@ pub trait Source: Send + Sync + 'static {
     /// Returns for how long all of this node's replicas recognise a body; `None` without replicas.
     fn body_horizon_seconds(&self) -> Option<u64>;
 
+    /// Returns the size of the table of points of each of this node's replicas.
+    fn points_bytes(&self) -> BTreeMap<u16, u64>;
+
     /// Returns when the cluster's last successful backup began, in ms since the epoch; 0 if there was none.
     fn last_backup_ms(&self) -> u64;
 

@@ -8,10 +8,9 @@ use hourmark_model::domain::{EventTime, Minute};
 use hourmark_model::format::source_fields::SPLIT_ENVIRONMENTS;
 use hourmark_model::format::{
     ClientCertificate, Header, PrometheusSelection, PrometheusServer, PrometheusSource, SourceDefinitions, SourceId,
-    SourceMode, TopicOffsets,
+    SourceMode, TopicOffsets, next_offsets,
 };
-use hourmark_prometheus::{HISTORY, LIVE, Preview, offset_at};
-use hourmark_pull::Offsets;
+use hourmark_prometheus::{Error, HISTORY, LIVE, Preview, offset_at, positions};
 use hourmark_query::request::time_range::TimeRange;
 use hourmark_routes::admin::{SourceAction, SourceError};
 use tokio::time::timeout;
@@ -41,7 +40,7 @@ impl Manager {
             timeout(super::LOOKUP_TIMEOUT, hourmark_prometheus::preview(&api, &*self.host, name, &new, now)).await;
         let slow = "Prometheus did not respond in time; if it is reachable, read fewer targets with --select";
         let Preview { apps, is_complete, repeated_jobs, warnings } =
-            preview.unwrap_or_else(|_| Err(slow.to_owned())).map_err(SourceError::Prometheus)?;
+            preview.map_err(|_| SourceError::Prometheus(slow.to_owned()))?.map_err(explain)?;
         new.selection.ignored_jobs = repeated_jobs;
         match known {
             _ if is_dry_run => {}
@@ -72,8 +71,7 @@ impl Manager {
             }
             SourceAction::Remove => {
                 self.pause_any(name, known.id).await?;
-                let stored = self.final_offsets(name, known.id).await?;
-                self.release(&known, &stored, &[]).await?;
+                self.release(&known, &self.final_positions(name, &known).await?, &[]).await?;
                 self.remove(name, known.id, &SourceMode::Paused).await
             }
             SourceAction::ResumeSkippingMissing | SourceAction::ResumeAt { .. } => {
@@ -178,44 +176,45 @@ impl Manager {
                 Ok(())
             })
         };
-        // Another selection may send a request to another partition, so no scrape may be in only some of them.
+        let mut new = new.clone();
         if new.selection != known.selection {
             self.pause_any(name, known.id).await?;
-            let stored = self.final_offsets(name, known.id).await?;
-            let by_partition = self.definitions.cluster.partitions().into_iter().zip(stored.clone()).collect();
-            let offsets = Offsets::new(&known.start, &by_partition, &known.counted);
-            if !offsets.is_level(LIVE) || !offsets.is_level(HISTORY) {
-                store(PrometheusSource { server: new.server.clone(), mode: SourceMode::Active, ..known.clone() })
-                    .await?;
-                return Err(SourceError::Unavailable(format!(
-                    "source {name} must first complete a range; repeat the command"
-                )));
-            }
+            // Under another selection, a process can have another app. It must not count its earlier scrapes again there.
+            let positions = self.final_positions(name, known).await?;
+            new.start.extend(&positions);
             if let Some(apps) = apps {
-                self.release(known, &stored, apps).await?;
+                self.release(known, &positions, apps).await?;
             }
         }
-        store(new.clone()).await
+        store(new).await
     }
 
-    /// Gives up the apps of a paused source, apart from the `kept` ones. `stored` has the offsets of each partition.
+    /// Gives up the apps of a paused source, apart from the `kept` ones.
     async fn release(
         &self,
         source: &PrometheusSource,
-        stored: &[TopicOffsets],
+        positions: &TopicOffsets,
         kept: &[&str],
     ) -> Result<(), SourceError> {
-        let all = stored.iter().chain([&source.start]).chain(source.counted.iter().map(|counted| &counted.offsets));
-        let furthest = all.flat_map(TopicOffsets::values).max().copied().unwrap_or_default();
-        hourmark_prometheus::release(&*self.host, source.id, furthest, kept).await.map_err(SourceError::Unavailable)
+        let now = EventTime(self.definitions.environment.clock.now_ms());
+        hourmark_prometheus::release(&*self.host, source, (positions, now), kept).await.map_err(explain)
     }
 
-    async fn final_offsets(&self, name: &str, id: SourceId) -> Result<Vec<TopicOffsets>, SourceError> {
-        messages::stored_offsets(&self.definitions.cluster, id).await.ok_or_else(|| {
+    /// Returns how far the tracks of a paused source have come.
+    async fn final_positions(&self, name: &str, source: &PrometheusSource) -> Result<TopicOffsets, SourceError> {
+        let stored = messages::stored_offsets(&self.definitions.cluster, source.id).await.ok_or_else(|| {
             SourceError::Unavailable(format!(
                 "a partition did not report its offsets, so source {name} stays paused until you resume it"
             ))
-        })
+        })?;
+        Ok(positions(&next_offsets(&source.start, &stored)))
+    }
+}
+
+fn explain(error: Error) -> SourceError {
+    match error {
+        Error::Cluster(_) | Error::Upgrading | Error::Write(_) => SourceError::Unavailable(error.to_string()),
+        _ => SourceError::Prometheus(error.to_string()),
     }
 }
 

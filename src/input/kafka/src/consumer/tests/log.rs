@@ -104,7 +104,7 @@ impl EventLog for Log {
         Confirmation::ByMajority
     }
 
-    fn stores_losses(&self) -> bool {
+    fn is_upgraded(&self) -> bool {
         true
     }
 
@@ -114,6 +114,16 @@ impl EventLog for Log {
 
     fn splits_environments(&self) -> bool {
         lock(&self.0).splits_environments
+    }
+
+    async fn points(
+        &self,
+        _: PartitionId,
+        _: hourmark_ingest::Replica,
+        _: &[hourmark_model::format::Address],
+        _: Instant,
+    ) -> Result<Vec<Option<Bytes>>, AppendError> {
+        unreachable!("Kafka records have no histograms")
     }
 
     async fn append(&self, _: Lane, partition: PartitionId, entry: Bytes, _: Instant) -> Result<Bytes, AppendError> {

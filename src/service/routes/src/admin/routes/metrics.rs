@@ -59,6 +59,7 @@ async fn metrics_text(admin: Admin, Incoming { parameters, headers, .. }: Incomi
     admin.metrics.board.show_minutes(admin.source.stored_minutes());
     admin.metrics.board.show_events(admin.source.retained_events());
     admin.metrics.board.show_body_horizon(admin.source.body_horizon_seconds());
+    admin.metrics.board.show_points(admin.source.points_bytes());
     admin.metrics.board.show_damaged_files(admin.source.damaged_files() as u64);
     admin.metrics.board.show_last_backup(admin.source.last_backup_ms() / 1000);
     Ok(metrics_answer(&headers, &admin.metrics, &apps))

@@ -363,6 +363,10 @@ mod tests {
             BTreeMap::new()
         }
 
+        fn points_bytes(&self) -> BTreeMap<u16, u64> {
+            BTreeMap::new()
+        }
+
         fn body_horizon_seconds(&self) -> Option<u64> {
             None
         }

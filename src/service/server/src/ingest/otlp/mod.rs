@@ -20,7 +20,8 @@ use hourmark_ingest::intake::catching_panics;
 use hourmark_ingest::{Confirmation, Error, Intake, Permit, decompress};
 use hourmark_metrics::OtlpMetrics;
 use hourmark_model::domain::{HistogramPeriod, WeightLimit};
-pub use hourmark_otlp::histograms::{Flaw, Shown};
+use hourmark_otlp::histograms::{Counting, Export, Survey};
+pub use hourmark_otlp::histograms::{Flaw, Shown, Witness, YOUNG_MS};
 use hourmark_otlp::{AppTemplate, Encoding, Exported, Namespaces, PartialSuccess, Signal, grpc, histograms};
 pub use hourmark_otlp::{Instance, Losses, Reporter, Rules, Unreported};
 use hourmark_readers::Encoding as Compression;
@@ -58,6 +59,9 @@ pub trait Host: Send + Sync + 'static {
 
     /// Notes the discarded requests of an export, which are lost unless their instances also send request histograms.
     fn note_unreported(&self, export: Unreported);
+
+    /// Lets those of these apps count from their histograms that have no spans, which it may wait for. Returns whether any now does.
+    async fn count_without_spans(&self, apps: BTreeMap<String, Witness>, key: &RequestQuota) -> Result<bool, Problem>;
 
     /// Stores wider bounds for these periods, and waits a little for all nodes to know them.
     async fn widen_buckets(&self, periods: &[HistogramPeriod]) -> Result<(), Problem>;
@@ -110,17 +114,18 @@ pub(super) const ROUTES: &[Endpoint<Receiver>] = &[
         access: Access::its_apps(Permission::Write),
         tag: Tag::Otlp,
         id: "export_metrics",
-        summary: "Ingests the request histograms of switched apps, and discards all other OpenTelemetry metrics.",
-        description: "The histograms describe the same requests as the spans, so an app counts either of them. Use \
-                      `/v1/otlp/settings` to\n\
-                      switch it. Each request in a delta point then becomes one event. A body that is sent again \
-                      counts once.",
+        summary: "Ingests request histograms, and discards all other OpenTelemetry metrics.",
+        description: "The histograms describe the same requests as the spans, so they count only for an app that has no \
+                      spans, or that was\n\
+                      switched with `/v1/otlp/settings`. Points can be cumulative or deltas. Each new request becomes one \
+                      event. A body\n\
+                      that is sent again counts once.",
         parameters: &[],
         payload: None,
         replies: &[
             Reply::new(
                 200,
-                "The valid points of switched apps are stored durably. `partialSuccess` counts their other points",
+                "The points that count are stored durably. `partialSuccess` counts those that should, but cannot",
                 FORMS,
             ),
             Reply::otherwise(
@@ -219,10 +224,11 @@ async fn export_metrics(receiver: Receiver, request: Request) -> Result<Response
     let Caller(key) = Caller::of(request.extensions());
     let transport = transport(&request)?;
     confirm_settings(&receiver.intake, &key).await?;
-    // Without switched apps, all metrics are discarded anyway, so their sender need not hear of an error.
+    // Most metrics are discarded anyway. Unless some app counts from them, their sender hears only of errors that a retry can fix.
     let may_count = !receiver.host.rules().cluster.histograms.is_empty();
+    let is_lasting = |problem: &Problem| !matches!(problem.status, 429 | 503);
     match accept_metrics(&receiver, transport, request).await.transpose() {
-        Some(outcome) if may_count || outcome.is_ok() => {
+        Some(outcome) if may_count || !outcome.as_ref().is_err_and(is_lasting) => {
             let outcome = outcome.map_err(|problem| advise_exporter(problem, "points"));
             errors::count_request(&receiver.intake, &key, outcome.as_ref().err());
             Ok(transport.success(&outcome?))
@@ -273,14 +279,59 @@ async fn accept_metrics(
 ) -> Result<Option<PartialSuccess>, Problem> {
     let Receiver { intake, host, .. } = receiver;
     let Caller(key) = Caller::of(request.extensions());
-    let Received { rules, encoding, compression, message, permit } = receive(receiver, transport, request).await?;
-    let bytes_max = intake.settings().export_bytes_max();
+    let Received { mut rules, encoding, compression, message, permit } = receive(receiver, transport, request).await?;
+    let (mut message, mut survey, mut permit) =
+        survey(intake, &rules, (encoding, compression), message, permit).await?;
+    let mut unswitched = std::mem::take(&mut survey.unswitched);
+    unswitched.retain(|app, _| key.check_app(app).is_ok());
+    if !unswitched.is_empty() && host.count_without_spans(unswitched, &key).await? {
+        rules.cluster = host.rules().cluster;
+        (message, survey, permit) =
+            self::survey(intake, &rules, (encoding, Compression::Identity), message, permit).await?;
+    }
+    note_senders(&**host, &key, &mut survey);
+    if !survey.has_switched_points() {
+        return Ok(None);
+    }
+    // A key must not change the bounds or the points of an app that it cannot write.
+    let mut apps = survey.counted_apps.iter().chain(&survey.cumulative_apps);
+    apps.try_for_each(|app| key.check_app(app)).map_err(|denied| errors::rejection(denied.into()))?;
+
+    let cumulative =
+        (Arc::new(Export { message: message.clone(), encoding }) as _, std::mem::take(&mut survey.addresses));
+    let mut counting = Counting::new(intake, rules.clone(), cumulative, &permit, None);
+    while let Some(round) = counting.next_round().await.map_err(errors::rejection)? {
+        widen(&**host, &round.widened).await?;
+        counting.store(round).await.map_err(errors::rejection)?;
+    }
+    let skipped = counting.counted.skipped.into_iter().map(|skipped| (skipped.app, skipped.flaw)).collect();
+    widen(&**host, &survey.widened).await?;
+    histograms::export(intake, rules, (encoding, message), (survey, skipped), permit)
+        .await
+        .map(Some)
+        .map_err(errors::rejection)
+}
+
+/// Returns the uncompressed message, and what it has.
+async fn survey(
+    intake: &Intake,
+    rules: &Rules,
+    (encoding, compression): (Encoding, Compression),
+    message: Bytes,
+    permit: Permit,
+) -> Result<(Bytes, Survey, Permit), Problem> {
+    let (rules, bytes_max) = (rules.clone(), intake.settings().export_bytes_max());
     let read = move |permit: &mut Permit| {
         let message = decompress(message, compression, bytes_max, permit)?;
         let survey = catching_panics(|| histograms::survey(&message, encoding, &rules))?;
-        Ok((rules, message, survey))
+        Ok((message, survey))
     };
-    let ((rules, message, mut survey), permit) = intake.prepare(permit, read).await.map_err(errors::rejection)?;
+    let ((message, survey), permit) = intake.prepare(permit, read).await.map_err(errors::rejection)?;
+    Ok((message, survey, permit))
+}
+
+/// Tells the host what the apps of a key have sent.
+fn note_senders(host: &dyn Host, key: &RequestQuota, survey: &mut Survey) {
     let is_allowed = |app: &String| key.check_app(app).is_ok();
     host.note_metrics(std::mem::take(&mut survey.senders).into_iter().filter(is_allowed).collect());
     let senders = std::mem::take(&mut survey.histogram_senders);
@@ -288,20 +339,11 @@ async fn accept_metrics(
     host.note_shown(std::mem::take(&mut survey.shown).into_iter().filter(|(app, _)| is_allowed(app)).collect());
     let reporters = std::mem::take(&mut survey.reporters);
     host.note_reporters(reporters.into_iter().filter(|one| is_allowed(&one.instance.app)).collect());
-    note_unreported(&**host, &key, std::mem::take(&mut survey.unreported));
-    if !survey.has_switched_points() {
-        return Ok(None);
-    }
-    if !survey.widened.is_empty() {
-        // A key must not change the bounds of an app that it cannot write.
-        survey
-            .counted_apps
-            .iter()
-            .try_for_each(|app| key.check_app(app))
-            .map_err(|denied| errors::rejection(denied.into()))?;
-        host.widen_buckets(&survey.widened).await?;
-    }
-    histograms::export(intake, rules, encoding, message, survey, permit).await.map(Some).map_err(errors::rejection)
+    note_unreported(host, key, std::mem::take(&mut survey.unreported));
+}
+
+async fn widen(host: &dyn Host, periods: &[HistogramPeriod]) -> Result<(), Problem> {
+    if periods.is_empty() { Ok(()) } else { host.widen_buckets(periods).await }
 }
 
 /// The node stores these losses without the key, so the key's scope applies here.

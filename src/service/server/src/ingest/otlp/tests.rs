@@ -53,6 +53,10 @@ impl Host for Rules {
 
     fn note_unreported(&self, _: Unreported) {}
 
+    async fn count_without_spans(&self, _: BTreeMap<String, Witness>, _: &RequestQuota) -> Result<bool, Problem> {
+        Ok(false)
+    }
+
     async fn widen_buckets(&self, _: &[HistogramPeriod]) -> Result<(), Problem> {
         Ok(())
     }
