@@ -84,11 +84,13 @@ pub const SITUATIONS: &[Situation] = &[
     required("source_retried", "a source reports a failure and retries"),
     required("source_resumed", "a paused source is resumed"),
     required("source_moved", "a source's reader moves to another node"),
-    // Only plans with a Prometheus source reach these four.
+    // Only plans with a Prometheus source reach these six.
     optional("prometheus_down", "a query arrives during an outage of Prometheus"),
     optional("query_too_large", "Prometheus rejects a query that has too many samples"),
     optional("result_incomplete", "Prometheus returns a part of a result, with a warning"),
     optional("import_paused", "a source is paused while it imports its history"),
+    optional("source_added_again", "a Prometheus source is removed, and added again with the same history"),
+    optional("scraped_app_erased", "an app is erased while sources read it"),
     required("retry_after_leader_change", "a retry succeeds after a partition's leader has changed"),
     required("request_refused", "a request is temporarily rejected and retried"),
     required("outcome_unknown", "a client never learns whether its request was counted"),
@@ -102,7 +104,7 @@ pub const SITUATIONS: &[Situation] = &[
     required("hours_expired", "a shorter retention period deletes hours that have events"),
     required("minutes_expired", "an hour that a query returned by minute no longer has minutes"),
     required("files_scrubbed", "a node removes deleted data from its log files"),
-    // Only the scenarios of `scenarios/security.rs` reach these four.
+    // Only the scenarios of `scenarios/security.rs` reach these six.
     optional("key_removed", "an API key is removed while in use, and all nodes confirm the removal"),
     optional("over_quota", "a request is rejected because its API key exceeded its quota"),
     optional("plain_text_ended", "all nodes have certificates and start to reject unencrypted connections"),

@@ -312,17 +312,6 @@ pub const EXCEPTIONS: &[Exception] = &[
         |plan| plan.scenario == "swarm" && plan.cannot_outvote_clock(|by_ms| by_ms < -CLOCK_ERROR_MS_MAX.cast_signed()),
     ),
     planned(
-        "prometheus_beside_other_features",
-        "Prometheus is not read beside a backup, other changes of the settings, a wrong clock, a sleep or a long load",
-        NotBuilt,
-        &[Prometheus],
-        |plan| {
-            let has_wrong_time = plan.clock_error_ms() > 0 || plan.slept_ms() > 0 || plan.world.skew_ms > 5000;
-            let has_other_features = plan.backup.is_some() || plan.load.erases || plan.load.meters;
-            plan.load.prometheus && (has_wrong_time || has_other_features || plan.load_ms > BUSY_LOAD_MS_MAX)
-        },
-    ),
-    planned(
         "hang_without_stall",
         "a hang also holds the aggregator's checkpoint, so its supervisor waits instead of replacing it",
         NotBuilt,

@@ -13,7 +13,7 @@
 //!   environment           a node's network, disk, clock, random numbers and tasks
 //!   workload, client      the simulated clients
 //!   kafka                 Kafka's protocol, for simulated producers and brokers
-//!   prometheus            generated scrapes, and the server from which a source reads them
+//!   prometheus            generated samples, and the unkind servers from which sources read them
 //!   oracle                the expected results, derived from requests and acknowledgements
 //!   observe               typed observations from inside the nodes
 //!   logging               the nodes' log messages, which no check depends on

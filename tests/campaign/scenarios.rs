@@ -110,8 +110,16 @@ fn a_source_counts_each_committed_record_once() {
 
 #[test]
 fn a_prometheus_source_counts_each_scraped_request_once() {
-    let situations =
-        ["prometheus_down", "query_too_large", "result_incomplete", "import_paused", "source_retried", "source_moved"];
+    let situations = [
+        "prometheus_down",
+        "query_too_large",
+        "result_incomplete",
+        "import_paused",
+        "source_added_again",
+        "scraped_app_erased",
+        "source_retried",
+        "source_moved",
+    ];
     assert_reaches("prometheus-restarts", &situations);
 }
 

@@ -1,11 +1,12 @@
-//! A small Prometheus for a source to read: generated scrapes, and the three queries that a source sends. It shares no code with the
-//! client that it tests. Any other query makes the simulator panic.
+//! The Prometheus servers of a run, for sources to read.
 //!
-//! Source: "HTTP API", <https://prometheus.io/docs/prometheus/latest/querying/api/>.
+//! `generator` makes the samples and answers queries, `regions` keeps its pods in step with the run, and `server` speaks HTTP.
 
-mod scrapes;
-mod selector;
+mod generator;
+mod regions;
 mod server;
 
-pub use scrapes::{HISTORY, Scrapes, Totals};
+pub use generator::fleet::Totals;
+pub use generator::process::add;
+pub use regions::{ERASED_APP, Regions, Site};
 pub use server::{serve, url};

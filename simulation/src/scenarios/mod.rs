@@ -122,7 +122,7 @@ pub const SCENARIOS: &[Scenario] = &[
     },
     Scenario {
         name: "prometheus-restarts",
-        about: "like source-restarts, with a Prometheus that has late scrapes and failures; even seeds add splits",
+        about: "like source-restarts, with up to three sources that read unkind samples from Prometheus; even seeds add splits",
         plan: kafka::prometheus_restarts,
     },
     Scenario {

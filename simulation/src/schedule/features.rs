@@ -15,8 +15,8 @@ const ROUNDS: u64 = 12;
 const ZONES: f64 = 0.5;
 const CHANGING_FACTOR: f64 = 0.5;
 
-/// Shares of the plans that allow them. Few plans allow Prometheus.
-const PROMETHEUS: f64 = 0.8;
+/// Shares of the plans that allow them. A run with Prometheus waits for its sources after the load, and again after a restore.
+const PROMETHEUS: f64 = 0.08;
 const IMPATIENT: f64 = 0.3;
 const KEYS: f64 = 0.2;
 const CERTIFICATES: f64 = 0.2;
@@ -28,7 +28,6 @@ const ALL_FULL_MS: u64 = 20_000;
 const FULL_SEGMENT_KIB_MIN: u64 = 1024;
 
 pub(super) fn add_prometheus(random: &mut StdRng, plan: &mut Plan) {
-    plan.load.prometheus = true;
     plan.load.prometheus = plan.allows(Subject::Prometheus) && random.random_bool(PROMETHEUS);
 }
 

@@ -115,7 +115,7 @@ pub struct Load {
     /// Whether the cluster reads a Kafka topic. One more client writes to the topic, and another manages the source.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub source: bool,
-    /// Whether the cluster reads a Prometheus. One more client manages the source, and checks the counts of its apps.
+    /// Whether the cluster reads Prometheus. One more client manages up to three sources, and checks the counts of their apps.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prometheus: bool,
     /// Whether one more client drains and removes nodes, changes the replication factor and manages a source of its own, without pauses. Requires `source`.

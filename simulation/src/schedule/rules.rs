@@ -57,7 +57,7 @@ impl Plan {
             ),
             (
                 !self.load.prometheus || self.allows(Subject::Prometheus),
-                "prometheus cannot be combined with backup, erases, meters, poison_entry, wrong clocks, sleep or a load_ms above 240000",
+                "prometheus cannot be combined with poison_entry",
             ),
             (!self.load.live_apps || self.load.on_call, "live_apps requires on_call"),
             (

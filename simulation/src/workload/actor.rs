@@ -83,9 +83,9 @@ impl Actor {
         self.request_until(method, path, headers, body, Some("all_lines_rejected")).await
     }
 
-    /// Like [`Actor::request`], for a change of the settings. Returns `None` if the meter, which changes them all the time, came first.
+    /// Like [`Actor::request`], for a change of the settings. Returns `None` if the meter or a source has changed them first.
     pub async fn change_settings(&mut self, method: &str, path: &str, body: &str) -> Result<Option<Value>, Violation> {
-        let conflict = self.shared.plan.load.meters.then_some(CONFLICT);
+        let conflict = self.shared.has_moving_settings().then_some(CONFLICT);
         let answer = self.request_until(method, path, &[("content-type", "application/json")], body, conflict).await?;
         Ok(Some(answer).filter(|answer| answer["code"] != CONFLICT))
     }

@@ -193,8 +193,8 @@ impl Eraser {
         let settings = json!({"retention": "forever", "window": window, "retention_by_prefix": rules});
         let mut settings = self.actor.shared.with_limits(settings);
         let answer = loop {
-            // The revision keeps an attempt that arrives late from undoing a later change. The meter's changes are revisions too.
-            settings["revision"] = match self.actor.shared.plan.load.meters {
+            // The revision keeps an attempt that arrives late from undoing a later change. The changes of others are revisions too.
+            settings["revision"] = match self.actor.shared.has_moving_settings() {
                 true => self.actor.request("GET", "/v1/settings", &[], "").await?["revision"].take(),
                 false => self.changes.into(),
             };

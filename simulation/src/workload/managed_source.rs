@@ -28,7 +28,10 @@ impl ManagedSource {
         let Ok(response) = sent else { return false };
         mark_outcome(&actor.client, "order", || format!("{method} {path} {}", response.status));
         let code = response.body["code"].as_str().unwrap_or_default();
-        if response.status != 200 && !may_try_again(response.status) && !RETRIED_CODES.contains(&code) {
+        // For a node whose clock is behind, the start of a history is in the future.
+        let is_too_early = response.body["parameter"] == "from" && actor.shared.plan.clock_error_ms() > 0;
+        if response.status != 200 && !may_try_again(response.status) && !RETRIED_CODES.contains(&code) && !is_too_early
+        {
             let detail = format!("{method} {path} returned {} {}", response.status, response.body);
             actor.shared.report(Err(Violation::new("receipts-stable", detail)));
         }

@@ -87,9 +87,7 @@ impl Meter {
             let host = self.actor.any_host();
             let client = &self.actor.client;
             let settings = client.send(&host, "GET", SETTINGS, &[], String::new()).await;
-            if settings
-                .is_ok_and(|answer| answer.body["histograms"].as_array().map_or(0, Vec::len) as u64 >= self.switches)
-            {
+            if settings.is_ok_and(|answer| own_switches(&answer.body) >= self.switches) {
                 match client.send(&host, "GET", path, &[], String::new()).await {
                     Ok(answer) if answer.status == 200 => return Ok(answer.body),
                     Ok(answer) if !may_try_again(answer.status) && !client.is_about_disk(&host, &answer) => {
@@ -143,6 +141,12 @@ impl Meter {
         let detail = format!("{path} returned {top}, but the counts, errors and sums are {:?}", self.expected);
         Err(Violation::new("histograms-exact", detail))
     }
+}
+
+/// Returns how many of the meter's switches the settings have. Prometheus sources add periods too.
+fn own_switches(settings: &Value) -> u64 {
+    let periods = settings["histograms"].as_array().into_iter().flatten();
+    periods.filter(|period| period["apps"].as_str().is_some_and(|apps| apps.starts_with(METERED_PREFIX))).count() as u64
 }
 
 fn attribute(key: &str, value: &str) -> Value {

@@ -39,7 +39,7 @@ mod values;
 mod webhook;
 
 use crate::kafka::brokers;
-use crate::prometheus::{self, Scrapes};
+use crate::prometheus;
 use actor::Actor;
 use futures::FutureExt;
 use futures::future::{LocalBoxFuture, join, join_all, pending};
@@ -135,10 +135,9 @@ pub fn clients(shared: &Rc<Shared>) -> LocalBoxFuture<'static, turmoil::Result> 
     if load.meters {
         running.push(Box::pin(meter::run(actor("meter"))));
     }
-    let prometheus = if load.prometheus {
-        let scrapes = Rc::new(Scrapes::new(&shared.plan));
-        running.push(Box::pin(prometheus_admin::run(actor("prometheus-admin"), scrapes.clone())));
-        prometheus::serve(scrapes, shared.plan.clone()).boxed_local()
+    let prometheus = if let Some(regions) = shared.regions.clone() {
+        running.push(Box::pin(prometheus_admin::run(actor("prometheus-admin"), regions.clone())));
+        prometheus::serve(regions, shared.plan.clone()).boxed_local()
     } else {
         pending().boxed_local()
     };

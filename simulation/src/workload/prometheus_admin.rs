@@ -1,60 +1,102 @@
-//! Adds a Prometheus source, and pauses, resumes and updates it. Every update replaces the reader, whose last range may still be in flight.
+//! Adds up to three Prometheus sources, and pauses, resumes and updates them. Every update replaces a reader, whose last range may still
+//! be in flight. It also either removes sources and adds them again, or erases one of their apps.
 //!
-//! At all times, an app's requests and errors must include the scrapes that the source has reported as read, and must not exceed those that
-//! have happened. Both bounds meet once the source has passed the last request.
+//! At all times, an app's requests and errors must include the scrapes that a source has reported as read, and must not exceed those that
+//! have happened. Both bounds meet once the sources have passed the last request. No request may be recorded as lost.
 
 use super::actor::Actor;
 use super::managed_source::ManagedSource;
-use crate::answer::hour_of_text;
+use crate::answer::{hour_of_text, hour_text};
 use crate::coverage;
 use crate::invariants::Violation;
-use crate::oracle::SCRAPED_PREFIX;
-use crate::prometheus::{self, HISTORY, Scrapes, Totals};
+use crate::oracle::{SCRAPED_PREFIX, hour_of};
+use crate::prometheus::{self, ERASED_APP, Regions, Site, Totals, add};
 use crate::schedule::pick;
 use rand::RngExt;
 use serde_json::{Value, json};
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::sleep;
 
-const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The most polls during the load, so that readers live longer in longer runs.
+const POLLS_MAX: u64 = 64;
 
-/// Each run changes the source after one in so many polls. A new reader starts with short ranges, so only rare changes allow long ones.
+/// The shortest pause between two polls, and the pause after the load.
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(500);
+
+/// Each run changes a source after one in so many polls. A new reader starts with short ranges, so only rare changes allow long ones.
 const CHANGE_ONE_IN: [u32; 3] = [3, 6, 15];
 
 struct Admin {
     actor: Actor,
-    source: ManagedSource,
-    scrapes: Rc<Scrapes>,
+    regions: Rc<RefCell<Regions>>,
+    sources: Vec<Source>,
+    erasure: Erasure,
     updates: u64,
-    /// The source has reported that all scrapes before this time are committed, in Unix ms.
-    read_until_ms: u64,
 }
 
-/// Runs until the load has ended and the source has counted all requests.
-pub(super) async fn run(actor: Actor, scrapes: Rc<Scrapes>) {
+struct Source {
+    site: Site,
+    managed: ManagedSource,
+    /// It has reported that all scrapes before this time are committed, in Unix ms.
+    read_until_ms: u64,
+    /// A request to remove it may take effect long after it has timed out.
+    may_be_removed: bool,
+}
+
+/// What has become of [`ERASED_APP`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Erasure {
+    NotPlanned,
+    Planned,
+    /// These requests and errors must never return.
+    Done([u64; 2]),
+    /// A backup may be from before or after the erasure.
+    Unknown,
+}
+
+/// Runs until the load has ended and the sources have counted all requests. After a restore, it continues or adds the sources.
+pub(super) async fn run(actor: Actor, regions: Rc<RefCell<Regions>>) {
     let shared = actor.shared.clone();
     shared.begun().await;
-    let mut admin = Admin { actor, source: ManagedSource::new("scraped"), scrapes, updates: 0, read_until_ms: 0 };
-    shared.report(admin.work().await);
+    let erasure = match regions.borrow().erases {
+        false => Erasure::NotPlanned,
+        true if shared.has_restore_begun.get() => Erasure::Unknown,
+        true => Erasure::Planned,
+    };
+    let source = |site: &Site| {
+        let managed = ManagedSource::new(site.name);
+        Source { site: *site, managed, read_until_ms: 0, may_be_removed: false }
+    };
+    let sources = regions.borrow().sites.iter().map(source).collect();
+    shared.report(Admin { actor, regions, sources, erasure, updates: 0 }.work().await);
 }
 
 impl Admin {
     async fn work(&mut self) -> Result<(), Violation> {
-        while !self.add().await {
-            self.actor.back_off().await;
+        let shared = self.actor.shared.clone();
+        for place in 0..self.sources.len() {
+            while !self.add(place).await {
+                self.actor.back_off().await;
+            }
         }
         let path = format!("/v1/top?prefix={SCRAPED_PREFIX}&from=2026-10-31&to=2026-12-01");
         let change_one_in = pick(&mut self.actor.random, &CHANGE_ONE_IN);
-        let all = self.scrapes.totals_before(u64::MAX);
-        while !self.actor.shared.has_ended.get() || self.scrapes.totals_before(self.read_until_ms) != all {
-            sleep(POLL_INTERVAL).await;
-            self.manage(change_one_in).await;
+        let interval = Duration::from_millis(shared.plan.load_ms / POLLS_MAX).max(POLL_INTERVAL_MIN);
+        for place in (0..self.sources.len()).cycle() {
+            sleep(if shared.has_ended.get() { POLL_INTERVAL_MIN } else { interval }).await;
+            self.manage(place, change_one_in).await;
             let top = self.actor.request("GET", &path, &[], "").await?;
-            self.check(&top)?;
+            let counted = self.check(&top)?;
+            if !shared.has_ended.get() {
+                self.erase_when_read(&counted).await?;
+            } else if self.has_finished(counted) {
+                break;
+            }
         }
-        // Only now does every node know that the apps are switched to histograms.
-        for host in self.actor.shared.hosts() {
+        // Only now does every node know that the apps are counted from histograms.
+        for host in shared.hosts() {
             let top = self.actor.client.settled(&host, &path).await;
             let top = top.map_err(|error| Violation::new("serves-again", error))?;
             self.check(&top)?;
@@ -65,53 +107,126 @@ impl Admin {
         Ok(())
     }
 
-    /// Adds the source, or updates it with another header. Returns whether that has succeeded.
-    async fn add(&mut self) -> bool {
+    /// Adds a source, or updates it with another header. Returns whether that has succeeded.
+    async fn add(&mut self, place: usize) -> bool {
         self.updates += 1;
+        let Source { site, managed, .. } = &self.sources[place];
+        // A duration would begin at the time of a node, whose clock may be wrong.
+        let since_ms = self.regions.borrow().since_ms;
+        let from = format!("{}:{:02}:00Z", hour_text(hour_of(since_ms)), since_ms / 60_000 % 60);
         let body =
-            json!({"url": prometheus::url(), "from": HISTORY, "headers": {"x-update": self.updates.to_string()}});
-        self.source.send(&mut self.actor, "PUT", "/prometheus", body.to_string()).await
+            json!({"url": prometheus::url(site), "from": from, "headers": {"x-update": self.updates.to_string()}});
+        managed.send(&mut self.actor, "PUT", "/prometheus", body.to_string()).await
     }
 
-    /// Notes the source's progress, and sometimes changes the source. After the load, the source must finish without an update.
-    async fn manage(&mut self, change_one_in: u32) {
-        let source = self.source.poll(&mut self.actor).await;
-        let progress = &source["prometheus"];
-        match (progress["history_percent"].as_f64(), progress["read_until"].as_str()) {
-            (Some(100.0), Some(time)) => {
-                let time_ms = whole_seconds_ms(time).expect("read_until is a time in the month of the run");
-                self.read_until_ms = self.read_until_ms.max(time_ms);
-            }
-            (Some(1.0..100.0), _) if source["state"] == "paused" => coverage::reached("import_paused"),
+    /// Notes a source's progress, and sometimes changes the source. After the load, the source must finish without an update.
+    async fn manage(&mut self, place: usize, change_one_in: u32) {
+        let Admin { actor, sources, erasure, .. } = self;
+        let source = &mut sources[place];
+        let listed = source.managed.poll(actor).await;
+        let progress = &listed["prometheus"];
+        match (progress["history_percent"].as_f64(), progress["read_until"].as_str().and_then(whole_seconds_ms)) {
+            (Some(100.0), Some(time_ms)) => source.read_until_ms = source.read_until_ms.max(time_ms),
+            (Some(1.0..100.0), _) if listed["state"] == "paused" => coverage::reached("import_paused"),
             _ => {}
         }
         // A request to pause may take effect long after it has timed out, so only the reported state counts.
-        if source["state"] == "paused" {
-            self.source.resume(&mut self.actor).await;
-        } else if !self.actor.shared.has_ended.get() {
-            match self.actor.random.random_range(0..4 * change_one_in) {
-                0 => self.source.send(&mut self.actor, "POST", "/pause", String::new()).await,
-                1..=3 => self.add().await,
-                _ => return,
-            };
+        if listed["state"] == "paused" {
+            source.managed.resume(actor).await;
+        } else if listed.is_null() && source.may_be_removed {
+            self.add(place).await;
+        } else if !actor.shared.has_ended.get() {
+            match actor.random.random_range(0..5 * change_one_in) {
+                0 => _ = source.managed.send(actor, "POST", "/pause", String::new()).await,
+                1 if *erasure == Erasure::NotPlanned => {
+                    source.may_be_removed = true;
+                    if source.managed.send(actor, "DELETE", "", String::new()).await && self.add(place).await {
+                        coverage::reached("source_added_again");
+                    }
+                }
+                1..=4 => _ = self.add(place).await,
+                _ => {}
+            }
         }
     }
 
-    /// Checks a response of `/v1/top` that was requested after the last poll.
-    fn check(&self, top: &Value) -> Result<(), Violation> {
+    /// Erases the idle app once all sources have imported it, and lets it serve again. A later import would bring its requests back.
+    async fn erase_when_read(&mut self, counted: &Totals) -> Result<(), Violation> {
+        if self.erasure != Erasure::Planned || self.sources.iter().any(|source| source.read_until_ms == 0) {
+            return Ok(());
+        }
+        let Some(&all) = counted.get(ERASED_APP).filter(|all| self.served().get(ERASED_APP) == Some(all)) else {
+            return Ok(());
+        };
+        let path = format!("/v1/apps/{ERASED_APP}");
+        self.actor.request("DELETE", &path, &[("idempotency-key", ERASED_APP)], "").await?;
+        coverage::reached("scraped_app_erased");
+        self.erasure = Erasure::Done(all);
+        self.regions.borrow_mut().revive_erased_app();
+        Ok(())
+    }
+
+    /// Checks a response of `/v1/top` that was requested after the last poll, and returns its counts.
+    fn check(&self, top: &Value) -> Result<Totals, Violation> {
         let totals_of = |row: &Value| {
             Some((row["app_id"].as_str()?.to_owned(), [row["count"].as_u64()?, row["error_count"].as_u64()?]))
         };
-        let read = self.scrapes.totals_before(self.read_until_ms);
-        let served = self.scrapes.totals_before(self.actor.shared.now_ms());
+        let read = self.certain(self.read());
+        let served = self.served();
         let counted: Option<Totals> = rows(top).map(totals_of).collect();
-        if counted.as_ref().is_some_and(|counted| is_within(&read, counted) && is_within(counted, &served)) {
-            return Ok(());
-        }
-        let counted = counted.map_or_else(|| top.to_string(), |counted| format!("{counted:?}"));
-        let detail =
-            format!("the requests and errors are {counted}, but the source has read {read:?} of the served {served:?}");
+        let detail = match (counted, top["coverage"]["lost"].as_u64().unwrap_or(0)) {
+            (None, _) => format!("the counts of {top} are not exact"),
+            (Some(counted), 0) if is_within(&read, &counted) && is_within(&counted, &served) => return Ok(counted),
+            (Some(counted), lost) => format!(
+                "the requests and errors are {counted:?} and {lost} are lost, but the sources have read {read:?} of the served {served:?}"
+            ),
+        };
         Err(Violation::new("histograms-exact", detail))
+    }
+
+    /// Returns whether all requests count, and no source can count any of them again.
+    fn has_finished(&self, counted: Totals) -> bool {
+        let has_read_all = |source: &Source| {
+            let mut regions = self.regions.borrow_mut();
+            let fleet = &regions.fleets()[source.site.region];
+            fleet.shown_before(source.read_until_ms) == fleet.served()
+        };
+        // If a node whose clock is ahead has added a source, its history ends in the future, so it never reports that it has read all.
+        let may_still_import = self.actor.shared.plan.clock_error_ms() > 0;
+        self.certain(counted) == self.certain(self.served())
+            && (may_still_import || self.sources.iter().all(has_read_all))
+    }
+
+    /// Returns what the furthest source of each region has read, and what has not been erased.
+    fn read(&self) -> Totals {
+        let mut regions = self.regions.borrow_mut();
+        self.without_erased(regions.fleets().iter().enumerate().map(|(region, fleet)| {
+            let own = self.sources.iter().filter(|source| source.site.region == region);
+            fleet.shown_before(own.map(|source| source.read_until_ms).max().unwrap_or(0))
+        }))
+    }
+
+    fn served(&self) -> Totals {
+        self.without_erased(self.regions.borrow_mut().fleets().iter().map(|fleet| fleet.served()))
+    }
+
+    /// Adds the totals of the regions, and subtracts the erased requests.
+    fn without_erased(&self, regions: impl Iterator<Item = Totals>) -> Totals {
+        let mut totals = Totals::new();
+        regions.flatten().for_each(|(app, requests)| add(totals.entry(app).or_default(), requests));
+        if let Erasure::Done(erased) = self.erasure
+            && let Some(all) = totals.get_mut(ERASED_APP)
+        {
+            *all = [0, 1].map(|place| all[place].saturating_sub(erased[place]));
+        }
+        totals.retain(|_, [count, _]| *count > 0);
+        totals
+    }
+
+    /// Leaves out the app that may have been erased.
+    fn certain(&self, mut totals: Totals) -> Totals {
+        totals.retain(|app, _| self.erasure != Erasure::Unknown || app != ERASED_APP);
+        totals
     }
 }
 

@@ -1,12 +1,12 @@
 //! Has the cluster destroyed, and restores the last backup into a new one while clients query it.
 //!
-//! Producers send every request again that was acknowledged after the backup began, and the source reads its topic to the end. The new
+//! Producers send every request again that was acknowledged after the backup began, and all sources read to the end. The new
 //! cluster must then have the same events as the old one, so the same ledger describes both.
 
 use super::actor::{Actor, may_try_again};
 use super::command::attempt;
 use super::shared::{BackupContents, Request, Shared};
-use super::source_admin;
+use super::{prometheus_admin, source_admin};
 use crate::answer::Hour;
 use crate::client::{Client, NoAnswer};
 use crate::coverage;
@@ -66,6 +66,9 @@ async fn restore(actor: &mut Actor, contents: &BackupContents, ledger: &Ledger) 
     if shared.plan.load.source {
         shared.topic.borrow_mut().forget_offsets();
         source_admin::run(Actor::new(&shared, "source-admin", FIRST_ACTOR + 2), shared.topic.clone()).await;
+    }
+    if let Some(regions) = shared.regions.clone() {
+        prometheus_admin::run(Actor::new(&shared, "prometheus-admin", FIRST_ACTOR + 2), regions).await;
     }
 }
 

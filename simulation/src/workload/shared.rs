@@ -10,6 +10,7 @@ use crate::lasting::LastingFaults;
 use crate::node_start::node_name;
 use crate::oracle::{Account, Key, Ledger, Markers};
 use crate::procedure::RunProcedure;
+use crate::prometheus::Regions;
 use crate::schedule::{Load, Plan};
 use crate::{timeline, trace};
 use bytes::Bytes;
@@ -103,6 +104,8 @@ pub struct Shared {
     pub orders: RefCell<VecDeque<Order>>,
     /// The topic that a source reads.
     pub topic: Rc<RefCell<Topic>>,
+    /// What Prometheus scrapes, if the plan reads it.
+    pub regions: Option<Rc<RefCell<Regions>>>,
     /// Set for one tick when a request has reached the webhook.
     pub has_delivery_arrived: Cell<bool>,
     /// Runs backups and restores.
@@ -153,6 +156,7 @@ impl Shared {
             must_stop: Cell::new(None),
             orders: RefCell::default(),
             topic: Rc::default(),
+            regions: plan.load.prometheus.then(|| Rc::new(RefCell::new(Regions::new(plan)))),
             has_delivery_arrived: Cell::new(false),
             run_procedure,
             disks,
@@ -181,7 +185,12 @@ impl Shared {
         self.faults_are_over.set(true);
     }
 
-    /// Whether the eraser runs. It expects that no client but the meter changes the settings.
+    /// Whether the settings can change at any time, because the meter switches apps or a Prometheus source finds some.
+    pub fn has_moving_settings(&self) -> bool {
+        self.plan.load.meters || self.plan.load.prometheus
+    }
+
+    /// Whether the eraser runs. It expects no other changes of the settings, unless they are [moving](Shared::has_moving_settings).
     pub fn has_eraser(&self) -> bool {
         self.plan.load.erases && !self.may_miss
     }
