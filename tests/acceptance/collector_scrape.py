@@ -4,7 +4,8 @@
     tests/clients/run install
     HOURMARK_BINARY=target/release/hourmark tests/acceptance/collector_scrape.py
 
-The Collector is built from `tests/clients/collector` with Go. A failed run keeps the data and logs.
+No command prepares the node. The Collector is built from `tests/clients/collector` with Go.
+A failed run keeps the data and logs.
 """
 
 import collections
@@ -13,27 +14,19 @@ import shutil
 import signal
 import statistics
 import sys
-import time
 
-from backup_restore import execute
 from support import collector, harness, histogram_shop
 from support.harness import say
 from support.histogram_shop import APP, GUARD_SECONDS, PYTHON, SOURCES, Measurement, Request
-from support.route_oracle import iso
 from support.waiting import wait_until
 
 BASE_PORT, SHOP_PORT = 25200, 25218
 ROUND_REQUESTS = 200
+# These are served while no Collector runs.
+EARLY_REQUESTS = 50
 PERCENTILES = [50, 95, 99]
 # Each event is rounded to a nanosecond.
 ROUNDING_MS = 0.01
-
-
-def switch(cluster: harness.Cluster) -> None:
-    """Switches the app from a past minute, which is possible because it has no events."""
-    past = iso((int(time.time()) // 60 - 1) * 60_000)
-    result = execute("otlp", "histograms", "--app", "shop-*", "--from", past, "--server", cluster.urls[0])
-    assert result.returncode == 0, result
 
 
 def check_row(row: dict, measured: list[Measurement]) -> None:
@@ -64,18 +57,11 @@ def check_numbers(cluster: harness.Cluster, requests: list[Request]) -> None:
 
 
 def scrape_round(cluster: harness.Cluster, earlier: list[Request], seed: str) -> list[Request]:
-    """Sends requests while a new Collector runs, and checks the node's numbers. Returns all requests so far."""
-    directory = pathlib.Path(cluster.directory)
-
-    def scrapes() -> int:
-        return (directory / "shop.log").read_text().count("GET /metrics")
-
+    """Sends requests before and while a new Collector runs, and checks the node's numbers. Returns all requests so far."""
     requests = histogram_shop.draw_requests(ROUND_REQUESTS, seed)
-    with histogram_shop.scraping_collector(directory, SHOP_PORT, cluster.urls[0]):
-        # A series that is older than the Collector counts from its first scrape. One more scrape can be from the previous Collector.
-        before = scrapes()
-        wait_until("the first scrape", scrapes, lambda count: count > before + 1, seconds=GUARD_SECONDS)
-        histogram_shop.send_all(SHOP_PORT, requests)
+    histogram_shop.send_all(SHOP_PORT, requests[:EARLY_REQUESTS])
+    with histogram_shop.scraping_collector(pathlib.Path(cluster.directory), SHOP_PORT, cluster.urls[0]):
+        histogram_shop.send_all(SHOP_PORT, requests[EARLY_REQUESTS:])
         check_numbers(cluster, earlier + requests)
     return earlier + requests
 
@@ -85,7 +71,6 @@ def main() -> None:
     collector.build()
     with harness.Cluster(1, BASE_PORT) as cluster:
         cluster.wait_highest_level()
-        switch(cluster)
         with histogram_shop.service(pathlib.Path(cluster.directory), SHOP_PORT, [PYTHON, SOURCES / "prometheus_shop.py"], {}):
             requests = scrape_round(cluster, [], "first")
             say(f"ok: the counts, errors, statuses and sums of {len(requests)} requests are exact, and their bounds hold")

@@ -71,15 +71,10 @@ class WithCollector(Case):
     name, command = histogram_shop.APP, FLASK
 
     def start_beside(self, cluster: Cluster) -> None:
-        def scrapes() -> int:
-            return (fleet.directory / f"{self.name}.log").read_text().count("GET /metrics")
-
         fleet = self.service.fleet
         run(cluster, "otlp", "histograms", "--app", self.name, "--from", iso((int(time.time()) // 60 - 1) * 60_000))
         self.service.start()
         fleet.stack.enter_context(histogram_shop.scraping_collector(fleet.directory, self.service.port, cluster.urls[0]))
-        # The Collector counts a series from its start only if it has scraped the service before.
-        wait_until("the Collector's first scrapes", scrapes, lambda count: count > 1, seconds=GUARD_SECONDS)
         self.service.publish()
 
 
@@ -319,11 +314,11 @@ class Run:
         say(f"ok: a new request appeared after {seconds:.0f} s")
 
     def add_second_source(self) -> None:
-        """The final counts show that the source adds nothing twice."""
-        # An app belongs to the source that reads it first. The second source must get none, so that all counts are the bare command's.
-        wait_read(self.plain, time.time() - SCRAPE_SECONDS)
+        """Both sources count the same apps, from servers that scrape at different times. The final counts show that none adds twice."""
         add_source(self.plain, "second", *itertools.chain(*self.secured_flags().items()), "--select", 'app!=""')
-        wait_until("the apps that are left out", lambda: progress(self.plain, "second").get("left_out", []), lambda apps: "steady" in apps)
+        wait_read(self.plain, time.time(), "second")
+        left_out = progress(self.plain, "second")["left_out"]
+        assert set(left_out) == {self.with_spans.name, self.with_collector.name}, left_out
 
     def check_advice(self) -> None:
         found = progress(self.plain)

@@ -19,7 +19,7 @@ def attributes(values):
     return [{"key": key, "value": {"stringValue": value}} for key, value in values.items()]
 
 
-def send_histogram(page, url, app, at=START, ms=40, version="1", temporality=DELTA, has_sum=True):
+def send_histogram(page, url, app, at=START, ms=40, version="1", temporality=DELTA, has_sum=True, has_buckets=True):
     """Exports 50 equally slow requests in the minute from `at`, one of them with a trace."""
     start, seconds = at * 1_000_000, ms / 1000
     point = {"startTimeUnixNano": str(start), "timeUnixNano": str(start + MINUTE * 1_000_000), "count": 50, "sum": 50 * seconds}
@@ -28,6 +28,8 @@ def send_histogram(page, url, app, at=START, ms=40, version="1", temporality=DEL
     point["exemplars"] = [{"timeUnixNano": str(start + 1), "asDouble": seconds, "traceId": "a1" * 16, "spanId": "b2" * 8}]
     if not has_sum:
         del point["sum"]
+    if not has_buckets:
+        point |= {"explicitBounds": [], "bucketCounts": [50]}
     histogram = {"aggregationTemporality": temporality, "dataPoints": [point]}
     metric = {"name": "http.server.request.duration", "unit": "s", "histogram": histogram}
     resource = {"attributes": attributes({"service.name": app, "service.version": version})}
@@ -142,18 +144,31 @@ def an_incident_says_that_it_is_from_buckets(page, url):
 
 
 def the_advice_of_the_node_is_shown_and_its_command_switches_the_app(page, url):
+    # An app with sampled spans does not count from its histograms by itself.
+    hourmark(url, "otlp", "sampling", "10%", "--app", "new shop")
     send_histogram(page, url, "new shop", now() - MINUTE)
-    send_histogram(page, url, "cumulative", now() - MINUTE, temporality=CUMULATIVE)
+    send_histogram(page, url, "bucketless", now() - MINUTE, has_buckets=False)
     open_page(page, url)
-    expect(page.locator(".notice", has_text="“cumulative”")).to_contain_text("TEMPORALITY_PREFERENCE=delta")
+    expect(page.locator(".notice", has_text="“bucketless”")).to_contain_text("percentiles-histogram")
     subprocess.run([harness.BINARY, *shlex.split(page.locator(".command").text_content())[1:]], capture_output=True, check=True)
     open_page(page, url)
     expect(page.locator(".notice", has_text="“new shop”")).to_contain_text("will appear here")
 
 
+def an_app_without_spans_appears_with_no_command_and_no_notice(page, url):
+    apps = {"deltas": DELTA, "cumulative": CUMULATIVE}
+    for app, temporality in apps.items():
+        send_histogram(page, url, app, now() - MINUTE, temporality=temporality)
+    open_page(page, url)
+    for app in apps:
+        expect(cell_under(page, "Apps", app, "Total time")).to_have_text("2 s")
+        expect(cells(page, app).nth(4)).to_contain_text("≈")
+        expect(page.locator(".notice", has_text=f"“{app}”")).to_have_count(0)
+
+
 def many_services_and_odd_names_get_their_next_step(page, url):
     ready = ["shop", "it's $(echo odd) `echo too`", "-x", "two  spaces\u202e'"]
-    advice = "Its points are cumulative."
+    advice = "Its points have no buckets."
     histograms = {app: {"switched": False, "advice": None} for app in ready}
     histograms |= {app: {"switched": app == "metered", "advice": advice} for app in ("a", "b", "c", "d", "metered")}
     histograms["soon"] = {"switched": True, "advice": None}
@@ -201,5 +216,6 @@ TESTS = [
     an_incident_says_that_it_is_from_buckets,
     lost_requests_are_shown_also_for_an_app_without_events,
     the_advice_of_the_node_is_shown_and_its_command_switches_the_app,
+    an_app_without_spans_appears_with_no_command_and_no_notice,
     many_services_and_odd_names_get_their_next_step,
 ]

@@ -41,17 +41,12 @@ def fastapi(directory: Path, endpoint: str) -> contextlib.AbstractContextManager
 
 @contextlib.contextmanager
 def scraped_fastapi(directory: Path, endpoint: str, setup: str) -> Iterator[None]:
-    def scrapes() -> int:
-        return (directory / "shop.log").read_text().count("GET /metrics")
-
     collector.build()
-    with histogram_shop.service(directory, PORT, [PYTHON, SOURCES / "fastapi_shop.py"], {"SETUP": setup, "PYTHONUNBUFFERED": 1}):
-        # The Collector drops the first point of each series, as the guide says. These requests create all series before it starts.
-        histogram_shop.send_all(PORT, histogram_shop.draw_requests(20, "first"))
-        (directory / "measurements.ndjson").write_text("")
-        with histogram_shop.scraping_collector(directory, PORT, endpoint):
-            wait_until("the first scrape", scrapes, seconds=GUARD_SECONDS)
-            yield
+    with (
+        histogram_shop.service(directory, PORT, [PYTHON, SOURCES / "fastapi_shop.py"], {"SETUP": setup}),
+        histogram_shop.scraping_collector(directory, PORT, endpoint),
+    ):
+        yield
 
 
 class Service(NamedTuple):

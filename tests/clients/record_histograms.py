@@ -3,7 +3,8 @@
     tests/clients/run install
     ~/.cache/hourmark/clients/python/bin/python tests/clients/record_histograms.py [NAME...]
 
-The senders have the settings of docs/guides/histograms.md, but export more often. Needs npm, Java 25, Maven and Go 1.27, but not Hourmark.
+The senders have the settings of docs/guides/histograms.md, but export more often, and all but one send deltas. Needs npm, Java 25, Maven
+and Go 1.27, but not Hourmark.
 """
 
 import argparse
@@ -33,6 +34,12 @@ FIXTURES = Path(__file__).resolve().parents[1] / "data" / "histograms"
 PORT = 32100
 METRICS = {"http.server.request.duration", "http.server.requests", "http_request_duration_seconds"}
 FREQUENT_EXPORTS = {"OTEL_METRIC_EXPORT_INTERVAL": 2000, "OTEL_METRIC_EXPORT_TIMEOUT": 2000}
+# What makes the guide's Collector and Spring Boot send deltas.
+TO_DELTAS = {
+    "\nservice:": "\nprocessors:\n  cumulative_to_delta:\n\nservice:",
+    "receivers: [prometheus]": "receivers: [prometheus]\n      processors: [cumulative_to_delta]",
+}
+SPRING_DELTAS = "-Dmanagement.otlp.metrics.export.aggregation-temporality=delta"
 
 
 class Export(NamedTuple):
@@ -121,7 +128,7 @@ def scraped(directory: Path, endpoint: str) -> Iterator[None]:
     collector.build()
     with (
         histogram_shop.service(directory, PORT, [PYTHON, SOURCES / "prometheus_shop.py"], {}),
-        histogram_shop.scraping_collector(directory, PORT, endpoint),
+        histogram_shop.scraping_collector(directory, PORT, endpoint, TO_DELTAS),
     ):
         yield
 
@@ -144,10 +151,10 @@ WITHOUT_BUCKETS = "-Dmanagement.metrics.distribution.percentiles-histogram.http.
 SENDERS = {
     "python-exponential": Sender(functools.partial(python, **SAMPLED_WITH_BOTH_METRICS)),
     "node-json": Sender(node),
-    "spring-exponential": Sender(spring),
+    "spring-exponential": Sender(lambda directory, endpoint: spring(directory, endpoint, SPRING_DELTAS)),
     "collector-scrape": Sender(scraped),
     "python-cumulative": Sender(functools.partial(python, **CUMULATIVE), 20, is_cumulative=True),
-    "spring-without-buckets": Sender(lambda directory, endpoint: spring(directory, endpoint, WITHOUT_BUCKETS), 20),
+    "spring-without-buckets": Sender(lambda directory, endpoint: spring(directory, endpoint, SPRING_DELTAS, WITHOUT_BUCKETS), 20),
 }
 
 

@@ -93,10 +93,10 @@ def service(directory: pathlib.Path, port: int, command: Sequence[object], setti
 
 
 @contextlib.contextmanager
-def scraping_collector(directory: pathlib.Path, shop_port: int, endpoint: str) -> Iterator[None]:
-    """Runs a Collector with the guide's configuration, but with these addresses and a scrape every second."""
+def scraping_collector(directory: pathlib.Path, shop_port: int, endpoint: str, changes: Mapping[str, str] | None = None) -> Iterator[None]:
+    """Runs a Collector with the guide's configuration, but with these addresses, a scrape every second, and further replacements."""
     replacements = {"127.0.0.1:8000": f"127.0.0.1:{shop_port}", "http://127.0.0.1:3600": endpoint, "interval: 15s": "interval: 1s"}
-    (directory / "collector.yaml").write_text(guides_block("Prometheus clients", replacements))
+    (directory / "collector.yaml").write_text(guides_block("Prometheus clients", {**replacements, **(changes or {})}))
     log = directory / "collector.log"
     log.unlink(missing_ok=True)
 
