@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Upgrades three nodes of the previous release one by one under load, and tries to downgrade one. Needs what run.py needs.
+"""Upgrades three nodes of the previous release one by one under load, and tries to downgrade one. Needs Prometheus, and what run.py needs.
 
     HOURMARK_BINARY=NEW tests/chaos/rolling.py OLD [--seconds 4] [--producers 3]
 
@@ -12,6 +12,8 @@ if the feature level has risen.
 A second load sends routes, statuses, current minutes and late events. Each mix of versions runs with leaders of both versions, and a node
 of each version restarts. After each mix and at the end, every count, error count and sum by route and minute must equal an independent
 computation on every node, and both builds must be able to take a backup.
+
+Six sources read a real Prometheus throughout, and each of their minutes must count once. See scraped.py.
 """
 import argparse
 import concurrent.futures
@@ -28,6 +30,7 @@ import urllib.request
 
 import network
 import run
+from scraped import Scraped
 from support import harness, route_oracle
 
 APPS = [f"app-{number}" for number in range(50)]
@@ -163,7 +166,8 @@ def check_backups(cluster: harness.Cluster, binaries: list[str]) -> None:
                 assert done.returncode == 0, done
 
 
-def update(cluster: harness.Cluster, options: argparse.Namespace, waits: list[list[float]], routed: route_oracle.Load) -> None:
+def update(cluster: harness.Cluster, options: argparse.Namespace, waits: list[list[float]], routed: route_oracle.Load,
+           scraped: Scraped) -> None:
     for node in cluster.nodes:
         with routed:
             time.sleep(options.seconds)
@@ -181,6 +185,8 @@ def update(cluster: harness.Cluster, options: argparse.Namespace, waits: list[li
                 run_mixed(cluster, node, options)
         for url in cluster.urls:
             routed.check(url)
+        if node is not cluster.nodes[-1]:
+            scraped.check_mixed()
         check_backups(cluster, [options.old, options.new])
 
 
@@ -205,14 +211,15 @@ def main() -> None:
     by_producer: list[list[float]] = [[] for _ in range(options.producers)]
     retried = body([f"retried-{app}" for app in APPS], int(time.time() * 1000), True)
     harness.BINARY = old
-    with tempfile.TemporaryDirectory() as name, new_cluster(name) as cluster:
+    with tempfile.TemporaryDirectory() as name, new_cluster(name) as cluster, (scraped := Scraped(cluster)).server:
         old_level = cluster.wait_highest_level()
+        scraped.add_sources(old)
         routed = route_oracle.Load(cluster.urls, seed=0)
         assert post(cluster.urls[0], retried, "retried", 0)["accepted"] == len(APPS)
         with concurrent.futures.ThreadPoolExecutor(options.producers) as pool:
             producers = [pool.submit(produce, cluster.urls, f"p{number}", stopped, own) for number, own in enumerate(by_producer)]
             try:
-                update(cluster, options, by_producer, routed)
+                update(cluster, options, by_producer, routed, scraped)
             finally:
                 stopped.set()
         for producer in producers:
@@ -229,6 +236,9 @@ def main() -> None:
         counts = {cluster.ask(f"/v1/apps/{app}/summary")[1]["count"] for app in APPS}
         assert counts == {len(waits)}, (counts, len(waits))
         check_breakdowns(cluster, len(waits))
+        scraped.check_caught_up(old_level)
+        # The digests of the replicas can be compared only while nothing is written.
+        scraped.server.kill()
         erased = erase(new, cluster.urls[0], APPS[0])
         assert f"erased {len(waits)} events" in erased.stderr.replace(",", ""), erased
         cluster.digests_agree()
