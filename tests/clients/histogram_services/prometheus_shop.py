@@ -28,4 +28,8 @@ def observe(response: Response) -> Response:
 
 
 shop.app.wsgi_app = DispatcherMiddleware(shop.app.wsgi_app, {"/metrics": make_wsgi_app()})
-shop.serve()
+# For Gunicorn.
+application = shop.app
+
+if __name__ == "__main__":
+    shop.serve()

@@ -15,6 +15,7 @@ public class Service {
     }
 
     private static void respond(HttpExchange exchange, int status) throws IOException {
+        System.out.println("served " + status);
         exchange.sendResponseHeaders(status, -1);
         exchange.close();
     }

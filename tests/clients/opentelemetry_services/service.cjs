@@ -2,6 +2,10 @@
 const express = require("express");
 
 const app = express();
+app.use((_, response, next) => {
+  response.on("finish", () => console.log(`served ${response.statusCode}`));
+  next();
+});
 app.get("/cart/:name", (request, response) => response.sendStatus(request.params.name === "missing" ? 404 : 200));
 app.post("/orders", (_, response) => response.sendStatus(201));
 app.get("/pay", () => {

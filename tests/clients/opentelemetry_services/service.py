@@ -22,4 +22,10 @@ def pay():
     raise RuntimeError("the bank is down")
 
 
+@app.after_request
+def log(response):
+    sys.stderr.write(f"served {response.status_code}\n")
+    return response
+
+
 app.run("127.0.0.1", int(sys.argv[1]))
