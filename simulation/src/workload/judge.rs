@@ -105,7 +105,7 @@ async fn until_whole(actor: &Actor) -> Result<Vec<String>, Violation> {
     let shared = &actor.shared;
     loop {
         let is_done = || shared.running.get() == 0 && shared.orders.borrow().is_empty();
-        until(ANSWERED_WITHIN, "client requests are still pending", is_done).await?;
+        until(ANSWERED_WITHIN + shared.source_delay(), "client requests are still pending", is_done).await?;
         let hosts = shared.hosts();
         let within = WHOLE_WITHIN + shared.repair_delay();
         let whole = serves_again(&actor.client, &hosts, shared.plan.fixed_replication_factor(), within).await;

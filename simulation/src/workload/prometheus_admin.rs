@@ -89,11 +89,10 @@ impl Admin {
             self.manage(place, change_one_in).await;
             let top = self.actor.request("GET", &path, &[], "").await?;
             let counted = self.check(&top)?;
-            if !shared.has_ended.get() {
-                self.erase_when_read(&counted).await?;
-            } else if self.has_finished(counted) {
+            if shared.has_ended.get() && self.has_finished(counted.clone()) {
                 break;
             }
+            self.erase_when_read(&counted).await?;
         }
         // Only now does every node know that the apps are counted from histograms.
         for host in shared.hosts() {

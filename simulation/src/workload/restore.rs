@@ -37,8 +37,9 @@ pub(super) async fn run(shared: &Rc<Shared>, ledger: &mut Ledger) -> Result<(), 
     serves_again(&actor.client, &shared.hosts(), shared.plan.fixed_replication_factor(), WITHIN).await?;
 
     let restoring = join(restore(&mut actor, &contents, ledger), retry_all(shared, contents.retry_from));
-    if timeout(WITHIN, restoring).await.is_err() {
-        let detail = format!("the restore or the retries after it have not finished within {} s", WITHIN.as_secs());
+    let within = WITHIN + shared.source_delay();
+    if timeout(within, restoring).await.is_err() {
+        let detail = format!("the restore or the retries after it have not finished within {} s", within.as_secs());
         return Err(Violation::new("serves-again", detail));
     }
     until(|| shared.faults_are_over.get()).await;

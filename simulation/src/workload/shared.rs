@@ -211,6 +211,13 @@ impl Shared {
         })
     }
 
+    /// Returns how much longer than other clients a Prometheus source may take to finish.
+    ///
+    /// A query whose connection has lost a message fails only after two minutes, and the source can then pause for as long.
+    pub fn source_delay(&self) -> Duration {
+        Duration::from_mins(if self.plan.load.prometheus { 4 } else { 0 })
+    }
+
     /// Whether a fault affected a node at any time since `since`.
     pub fn was_affected(&self, host: &str, since: Duration) -> bool {
         self.affected.borrow().get(host).is_some_and(|until| *until >= since)

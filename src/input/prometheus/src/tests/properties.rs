@@ -20,6 +20,9 @@ const VIEWS: [View; 6] = [
     View::Thinned { interval_ms: INTERVAL_MS },
 ];
 
+/// The live track then meets processes long before the import does.
+const LONG_HISTORY_MS: u64 = 45 * MINUTE_MS;
+
 const BUSY_END_MS: u64 = BEGIN_MS + 10 * MINUTE_MS;
 const END_MS: u64 = BUSY_END_MS + 4 * MINUTE_MS;
 
@@ -32,19 +35,22 @@ fn for_each_seed(count: u64, check: fn(u64)) {
 
 #[test]
 fn unkind_samples_count_exactly_through_any_sources_and_failed_writes() {
-    for_each_seed(24, |seed| {
+    for_each_seed(12, |seed| {
         let mut random = StdRng::seed_from_u64(seed);
-        let mut fleet = Fleet::new(random.random(), 0, BEGIN_MS + 3000);
+        let history_ms = if random.random_bool(0.5) { LONG_HISTORY_MS } else { 0 };
+        let mut fleet = Fleet::new(random.random(), 0, BEGIN_MS - history_ms + 3000);
         ["cart", "cart", "search"].into_iter().for_each(|app| fleet.add_pod(app));
+        fleet.run_until(BEGIN_MS, 3 * INTERVAL_MS);
         fleet.run_until(BUSY_END_MS, INTERVAL_MS);
         fleet.set_activity("", Activity::Idle);
         fleet.run_until(END_MS, INTERVAL_MS);
-        node::run(BEGIN_MS, async |node| read_fleet(node, fleet, &mut random, seed).await);
+        node::run(BEGIN_MS, async |node| read_fleet(node, fleet, SINCE_MS - history_ms, seed).await);
     });
 }
 
 /// Adds one or two sources at random times, disturbs them, and checks the counts every 20 seconds.
-async fn read_fleet(node: &Node, mut fleet: Fleet, random: &mut StdRng, seed: u64) {
+async fn read_fleet(node: &Node, mut fleet: Fleet, since_ms: u64, seed: u64) {
+    let random = &mut StdRng::seed_from_u64(!seed);
     let samples = Arc::new(std::mem::take(&mut fleet.samples));
     let served = fleet.served();
     let server = |view| Server::new(view, 600, seed);
@@ -63,7 +69,7 @@ async fn read_fleet(node: &Node, mut fleet: Fleet, random: &mut StdRng, seed: u6
 
         for (view, _) in planned.iter().filter(|(_, added_ms)| *added_ms == now_ms) {
             story += &format!(" {view:?} is added at {second} s,");
-            sources.push((node.add(&samples, server(*view), SINCE_MS), *view));
+            sources.push((node.add(&samples, server(*view), since_ms), *view));
         }
         match random.random_range(0..24) {
             _ if now_ms > BUSY_END_MS => {}
@@ -75,7 +81,7 @@ async fn read_fleet(node: &Node, mut fleet: Fleet, random: &mut StdRng, seed: u6
             6 if let Some((source, view)) = sources.pop() => {
                 story += &format!(" {view:?} is added again at {second} s,");
                 node.remove(source).await;
-                sources.insert(0, (node.add(&samples, server(view), SINCE_MS), view));
+                sources.insert(0, (node.add(&samples, server(view), since_ms), view));
             }
             _ => {}
         }

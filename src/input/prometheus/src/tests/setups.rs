@@ -118,23 +118,32 @@ fn a_source_for_each_replica_counts_each_request_once() {
     }
 }
 
+/// Returns three workers of one app, of which one always fails, and another app. All have the name of their host as `instance`.
+fn on_one_host(starts_apart_ms: u64) -> Scene {
+    let worker =
+        |number: u64, successes, errors| Worker::new(Some(BEGIN_MS + number * starts_apart_ms), successes, errors);
+    let pods = vec![
+        Pod::new("job=cart,instance=host,port=1", worker(0, 12, 0)),
+        Pod::new("job=cart,instance=host,port=2", worker(1, 11, 0)),
+        Pod::new("job=cart,instance=host,port=3", worker(2, 0, 12)),
+        Pod::new("job=search,instance=host", worker(3, 13, 0)),
+    ];
+    Scene::steady(pods, PUNCTUAL)
+}
+
 #[test]
-fn processes_that_share_an_instance_and_start_together_add_up() {
-    for apart_ms in [250, 0] {
-        let worker =
-            |number: u64, successes, errors| Worker::new(Some(BEGIN_MS + number * apart_ms), successes, errors);
-        let pods = vec![
-            Pod::new("job=cart,instance=host,port=1", worker(0, 12, 0)),
-            Pod::new("job=cart,instance=host,port=2", worker(1, 11, 0)),
-            Pod::new("job=cart,instance=host,port=3", worker(2, 0, 12)),
-            Pod::new("job=search,instance=host", worker(3, 13, 0)),
-        ];
-        Scene::steady(pods, PUNCTUAL).assert_exact(ONE_SERVER);
-    }
+fn processes_that_share_an_instance_and_start_within_a_second_add_up() {
+    on_one_host(250).assert_exact(ONE_SERVER);
+}
+
+#[test]
+fn processes_that_share_an_instance_and_their_start_time_add_up() {
+    on_one_host(0).assert_exact(ONE_SERVER);
 }
 
 fn behind_one_address(starts_ms: &[Option<u64>]) -> Scene {
-    let workers = starts_ms.iter().zip([40, 9, 25, 31]).map(|(start_ms, rate)| Worker::new(*start_ms, rate, 1));
+    // No sample could tell two workers apart whose counts are equal.
+    let workers = starts_ms.iter().zip([40, 9, 25, 31]).map(|(start_ms, rate)| Worker::new(*start_ms, rate, rate / 4));
     Scene::steady(vec![Pod { target: labels("job=cart,instance=a:80"), workers: workers.collect() }], PUNCTUAL)
 }
 

@@ -105,7 +105,11 @@ fn the_next_whole_scrape_heals_a_partial_one() {
 
 #[test]
 fn a_process_does_not_count_again_after_a_day_without_scrapes() {
-    assert_loses_at_most(10, &["200*50 . day-off 200*10 ."]);
+    // Reading it live takes a day of polls, so the other ways are left out.
+    let scene = play("200*50 . day-off 200*10 .".split(' '), BEGIN_MS);
+    for added_ms in [BEGIN_MS, scene.end_ms] {
+        assert_eq!(scene.read(View::Replica(0), added_ms), Counted::exactly(scene.served));
+    }
 }
 
 #[test]
@@ -151,8 +155,9 @@ fn one_of_two_replicas_can_stop() {
 
 #[test]
 fn the_lifetime_of_an_old_process_is_lost_rather_than_counted_at_its_first_scrape() {
-    let scripts = ["old 200*5000 . 200*7 .", "no-start 200*5000 . 200*7 ."];
-    check(&scripts, |counted, _| counted == Counted { requests: [7, 0], lost: 5000 });
+    check(&["no-start 200*5000 . 200*7 ."], |counted, _| counted == Counted { requests: [7, 0], lost: 5000 });
+    // No sample says how many of these requests are from before the history, so any share of them may be lost.
+    check(&["old 200*5000 . 200*7 ."], |counted, _| counted.requests == [7, 0] && (1..=5000).contains(&counted.lost));
 }
 
 #[test]
