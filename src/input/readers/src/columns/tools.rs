@@ -293,7 +293,7 @@ pub const ROUTE_NAMES: &[&str] = &[
 ];
 
 /// Names of a field that has the framework's template for the route, in the same form as [`ROUTE_NAMES`].
-pub const TEMPLATE_NAMES: &[&str] = &["httproute", "route", "handler", "urlrule"];
+pub const TEMPLATE_NAMES: &[&str] = &["httproute", "route", "handler", "urlrule", "pathtemplate", "view"];
 
 /// Names of the method's field, in the same form as [`ROUTE_NAMES`].
 pub const METHOD_NAMES: &[&str] = &[
@@ -333,7 +333,15 @@ pub const CLIENT_NAMES: &[&str] =
     &["remote", "remoteaddr", "remoteaddress", "remoteip", "client", "clientip", "clientaddr", "ip"];
 
 /// Names of the field with a gRPC code.
-pub const GRPC_NAMES: &[&str] = &["grpcstatus", "grpccode", "grpcstatuscode", "grpcstatusnumber", "rpcgrpcstatuscode"];
+pub const GRPC_NAMES: &[&str] = &[
+    "grpcstatus",
+    "grpccode",
+    "grpcstatuscode",
+    "grpcstatusnumber",
+    "rpcgrpcstatuscode",
+    "grpcresponsestatus",
+    "rpcresponsestatuscode",
+];
 
 /// Names of the field with the part of a program that has written a line.
 pub const LOGGER_NAMES: &[&str] = &["logger", "loggername", "loglogger", "sourcecontext"];

@@ -24,6 +24,8 @@ pub struct Series<'a> {
     pub port: &'a str,
     /// The kind and the name of the spans, if a Collector has derived the metric from spans.
     span: Option<(Kind, &'a str)>,
+    /// Whether its times are those of connections. Traefik gives a WebSocket the status 0, and a stream of events 200.
+    is_connection: bool,
 }
 
 /// A label that has a value, and its name in lower case and without separators.
@@ -72,8 +74,9 @@ impl<'a> Series<'a> {
             let outcome = labels.named(&["outcome"]).find(|word| *word != "UNKNOWN");
             fields.evidence.add_fault(outcome.map(|word| word == "SERVER_ERROR"));
         }
+        let is_connection = labels.named(&["protocol"]).any(|protocol| matches!(protocol, "websocket" | "sse"));
         fields.evidence.status = attributes.status.map_or(Status::Missing, Status::Number);
-        Series { attributes, outcome: fields.evidence.outcome(statuses), port, span }
+        Series { attributes, outcome: fields.evidence.outcome(statuses), port, span, is_connection }
     }
 
     /// Returns whether it describes requests that an HTTP server has handled.
@@ -83,6 +86,7 @@ impl<'a> Series<'a> {
         let is_grpc = !self.attributes.is_http() && Protocol::of("", name) == Some(Protocol::Grpc);
         kind == Kind::Server
             && !is_grpc
+            && !self.is_connection
             && self.attributes.status != Some(SWITCHING_PROTOCOLS)
             && not_work(kind, name, &self.attributes).is_none()
     }
@@ -146,6 +150,11 @@ impl<'a> Labels<'a> {
         if !attributes.route.is_empty() {
             return;
         }
+        if let Some(method) = self.named(&["grpcmethod", "rpcmethod"]).next() {
+            attributes.rpc_method = method;
+            attributes.rpc_service = self.named(&["grpcservice", "rpcservice"]).next().unwrap_or_default();
+            return;
+        }
         let template = self.named(TEMPLATE_NAMES).next();
         // The Prometheus Operator gives every series a label `endpoint` with the name of a port.
         let path = || self.named(ROUTE_NAMES).min_by_key(|text| request_parts(text).is_none());
@@ -166,6 +175,7 @@ impl<'a> Labels<'a> {
         for (field, name) in exact.chain(grpc).chain([(OptionalField::OtherError, "errortype")]) {
             self.named(&[name]).for_each(|value| fields.set_text(field, value.into()));
         }
+        fields.evidence.add_fault(self.named(&["envoyresponsecodeclass"]).next().map(|class| class == "5"));
     }
 }
 
@@ -197,6 +207,9 @@ mod tests {
             ("route=GET /cart/{id},method=GET", "GET /cart/{id}"),
             ("path=/cart/#val/items/#val.json,method=POST", "POST /cart/{id}/items/{id}.json"),
             ("handler=users#show", "users#show"),
+            ("view=shop:cart,method=GET", "GET shop:cart"),
+            ("grpc_service=shop.Cart,grpc_method=Add,grpc_type=unary", "shop.Cart/Add"),
+            ("rpc_method=shop.Cart/Add", "shop.Cart/Add"),
             ("handler=none,method=GET,status=4xx", ""),
             ("path=/wp-admin,statusCode=404", "(unmatched)"),
             ("uri=NOT_FOUND,method=GET,status=404,outcome=CLIENT_ERROR", "(unmatched)"),
@@ -232,6 +245,13 @@ mod tests {
             ("error_type=timeout", None, Some(true)),
             ("status=error,http_status_code=404", Some(404), Some(false)),
             ("grpc_code=Unavailable", None, Some(true)),
+            ("response_code=200,grpc_response_status=14", Some(200), Some(true)),
+            ("response_code=200,grpc_response_status=0", Some(200), Some(false)),
+            ("rpc_response_status_code=INTERNAL", None, Some(true)),
+            // Traefik cannot see the status of a successful gRPC call, and gives it this code.
+            ("protocol=grpc,code=2", None, None),
+            ("envoy_response_code_class=5", None, Some(true)),
+            ("envoy_response_code_class=4", None, Some(false)),
             ("uri=/a,outcome=CLIENT_ERROR,status=400,exception=BindException", Some(400), Some(false)),
             ("span.kind=SPAN_KIND_SERVER,status.code=STATUS_CODE_UNSET", None, Some(false)),
             ("span.kind=SPAN_KIND_SERVER,status.code=STATUS_CODE_ERROR,http.status_code=200", Some(200), Some(true)),
@@ -247,6 +267,8 @@ mod tests {
             ("method=connect,code=200", false),
             ("method=connect,code=502", true),
             ("status_code=101", false),
+            ("code=0,protocol=websocket", false),
+            ("code=200,protocol=sse", false),
             ("span.kind=SPAN_KIND_CLIENT,span.name=GET", false),
             ("span.kind=SPAN_KIND_CONSUMER,span.name=orders", false),
             ("span.kind=SPAN_KIND_SERVER,span.name=shop.Cart/Add", false),
