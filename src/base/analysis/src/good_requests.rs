@@ -1,6 +1,6 @@
 //! Decides which requests count for an objective, and counts those that meet a limit of response times.
 
-use hourmark_model::domain::{Below, Environments, OutcomeKind, ResponseTime, Rollup, SketchConfig};
+use hourmark_model::domain::{Below, BucketBounds, Environments, OutcomeKind, ResponseTime, Rollup, SketchConfig};
 
 /// Counts the requests that took less than `limit` and did not fail. A request without an outcome may have failed, so only
 /// the estimate and the upper bound include it.
@@ -28,6 +28,9 @@ fn count_good_by(
     limit: ResponseTime,
     sketch: &SketchConfig,
 ) -> Below {
+    if rollup.buckets().is_some_and(BucketBounds::mixes_outcomes) {
+        return among_any_times(count_below(rollup, limit, sketch), rollup);
+    }
     let none = Below { count: 0, low: 0, high: 0 };
     let succeeded = rollup.part(OutcomeKind::Ok).map_or(none, |part| count_below(part, limit, sketch));
     let unknown = rollup.count() - rollup.outcome_count();
@@ -50,6 +53,15 @@ fn count_good_by(
     Below { count: all.count.saturating_sub(failed.count).max(not_failed_low).min(high), low: succeeded.low, high }
 }
 
+/// Returns the good ones among the `fast` requests, if the failures may be any of them. The estimate assumes that they are as fast as the rest.
+fn among_any_times(fast: Below, rollup: &Rollup) -> Below {
+    let (all, not_failed) = (rollup.count(), rollup.count() - rollup.count_of(OutcomeKind::Error));
+    let low = fast.low.saturating_sub(all - rollup.count_of(OutcomeKind::Ok));
+    let count = (u128::from(fast.count) * u128::from(not_failed) / u128::from(all.max(1))) as u64;
+    let high = fast.high.min(not_failed);
+    Below { count: count.max(low).min(high), low, high }
+}
+
 /// Returns the shortest time that is in a later bin of the sketch than `time`.
 fn end_of_bin(time: ResponseTime, sketch: &SketchConfig) -> ResponseTime {
     let (bin, mut within, mut beyond) = (sketch.bin(time), time.0, time.0.saturating_mul(2).saturating_add(1));
@@ -58,4 +70,21 @@ fn end_of_bin(time: ResponseTime, sketch: &SketchConfig) -> ResponseTime {
         if sketch.bin(ResponseTime(middle)) == bin { within = middle } else { beyond = middle }
     }
     ResponseTime(beyond)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hourmark_model::domain::{NS_PER_MS, Outcome};
+
+    #[test]
+    fn the_failures_of_a_histogram_that_mixes_outcomes_may_be_its_fast_or_its_slow_requests() {
+        let (mut rollup, sketch) = (Rollup::default(), SketchConfig::default());
+        for (status, ms, count) in [(200, 5, 36), (200, 500, 9), (500, 5, 4), (500, 500, 1)] {
+            let times = std::iter::repeat_n(ResponseTime(ms * NS_PER_MS), count);
+            rollup.record_with(Outcome::new(Some(status), None), times, 0, &sketch);
+        }
+        rollup.mark_buckets(&BucketBounds::NARROWEST.with_mixed_outcomes(true).into());
+        assert_eq!(count_good(&rollup, ResponseTime(100 * NS_PER_MS), &sketch), Below { count: 36, low: 35, high: 40 });
+    }
 }

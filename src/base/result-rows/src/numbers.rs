@@ -70,8 +70,9 @@ pub struct Numbers {
     /// Present and true if a histogram may not have reported its sum. `sum_ms` and `average_ms` are then estimates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sum_estimated: bool,
-    /// The number of failures without a duration. Present only if there are any. They are in no response time, and below no limit. If
-    /// this is `count`, all response times are 0: do not show them.
+    /// The number of requests without a known duration: failures that have none, or one outcome of a histogram that has the times of
+    /// both only together. Present only if there are any. They are in no response time, and below no limit. If this is `count`, all
+    /// response times are 0: do not show them.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub untimed_count: Option<u64>,
@@ -207,7 +208,10 @@ impl Numbers {
 
 /// Returns the note that some requests have no duration, if any of these rows has such requests. No two rows may share a request.
 pub fn untimed_note<'a>(rows: impl IntoIterator<Item = &'a Numbers>) -> Option<String> {
-    Some(match rows.into_iter().filter_map(|row| row.untimed_count).reduce(u64::saturating_add)? {
+    let untimed = rows.into_iter().filter_map(|row| Some((row.untimed_count?, row.untimed_count > row.error_count)));
+    let (count, has_successes) = untimed.reduce(|all, next| (all.0.saturating_add(next.0), all.1 || next.1))?;
+    Some(match count {
+        _ if has_successes => "A histogram has the response times of successes and failures only together.".to_owned(),
         1 => "1 failed request has no duration, and is not in the response times.".to_owned(),
         count => format!("{count} failed requests have no duration, and are not in the response times."),
     })

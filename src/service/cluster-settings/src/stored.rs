@@ -41,10 +41,10 @@ pub fn encode(settings: &Settings) -> Bytes {
     let details = Vec::from_iter(bounds.map(|bounds| (bounds.edges_ns(), bounds.lacks_min(), bounds.lacks_sum())));
     let sources = Vec::from_iter(otlp.histograms.iter().map(|period| &period.source));
     let previous = (first, later, details, sources);
-    let points =
-        otlp.histograms.iter().map(|period| (period.is_automatic, period.source.as_ref().and_then(|one| one.points)));
-    let points = Vec::from_iter(points);
-    match trusted_weights.is_empty() && points.iter().all(|of_period| *of_period == (false, None)) {
+    let points = Vec::from_iter(otlp.histograms.iter().map(|period| {
+        (period.is_automatic, period.source.as_ref().and_then(|one| one.points), period.bounds.mixes_outcomes())
+    }));
+    match trusted_weights.is_empty() && points.iter().all(|of_period| *of_period == (false, None, false)) {
         true => codec::seal_value(PREVIOUS_VERSION, &previous),
         false => codec::seal_value(VERSION, &(previous, trusted_weights, points)),
     }
@@ -90,9 +90,10 @@ pub fn decode(bytes: &[u8]) -> Result<Settings, format::Error> {
             }
             14 => read.trusted_weights = reader.value()?,
             _ => {
-                let points: Vec<(bool, Option<SourcePoints>)> = reader.value()?;
-                for (period, (is_automatic, points)) in Arc::make_mut(&mut read.otlp).histograms.iter_mut().zip(points)
-                {
+                let points: Vec<(bool, Option<SourcePoints>, bool)> = reader.value()?;
+                let periods = Arc::make_mut(&mut read.otlp).histograms.iter_mut();
+                for (period, (is_automatic, points, mixes_outcomes)) in periods.zip(points) {
+                    period.bounds = period.bounds.clone().with_mixed_outcomes(mixes_outcomes);
                     period.is_automatic = is_automatic;
                     period.source.iter_mut().for_each(|source| source.points = points);
                 }
@@ -190,6 +191,7 @@ mod tests {
             HistogramPeriod { is_automatic: true, ..period.clone() },
             HistogramPeriod {
                 source: Some(PeriodSource::new(format::SourceId(7), "shop", Minute(9), [])),
+                bounds: period.bounds.clone().with_mixed_outcomes(true),
                 ..period.clone()
             },
         ];

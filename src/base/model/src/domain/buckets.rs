@@ -35,6 +35,12 @@ pub struct BucketBounds {
     /// Whether the sum of the events may differ from that of the requests.
     #[serde(skip, default = "may_lack")]
     lacks_sum: bool,
+    /// Whether outcomes have come from a counter, so that nobody knows which times belong to the failures.
+    #[serde(skip)]
+    mixes_outcomes: bool,
+    /// Whether the events say nothing about the times of their requests. Only a query sets it.
+    #[serde(skip)]
+    lacks_times: bool,
     /// The times at which a bucket ends in all of the histograms, ascending, in ns. `None` before any histogram has arrived.
     #[serde(skip, default = "no_edges")]
     edges_ns: Option<Arc<[u64]>>,
@@ -52,6 +58,8 @@ impl BucketBounds {
         lacks_max: false,
         lacks_min: false,
         lacks_sum: false,
+        mixes_outcomes: false,
+        lacks_times: false,
         edges_ns: None,
     };
 
@@ -68,10 +76,8 @@ impl BucketBounds {
             } else {
                 UNLIMITED
             },
-            lacks_max: false,
-            lacks_min: false,
-            lacks_sum: false,
             edges_ns: no_edges(),
+            ..BucketBounds::NARROWEST
         };
         (width <= BucketBounds::WIDTH_MAX).then_some(bounds)
     }
@@ -89,6 +95,16 @@ impl BucketBounds {
     /// Returns the bounds with this result of [`BucketBounds::lacks_sum`].
     pub fn with_lack_of_sum(self, lacks_sum: bool) -> BucketBounds {
         BucketBounds { lacks_sum, ..self }
+    }
+
+    /// Returns the bounds with this result of [`BucketBounds::mixes_outcomes`].
+    pub fn with_mixed_outcomes(self, mixes_outcomes: bool) -> BucketBounds {
+        BucketBounds { mixes_outcomes, ..self }
+    }
+
+    /// Returns the bounds for only the successes among the events, or only the failures.
+    pub fn of_one_outcome(self) -> BucketBounds {
+        BucketBounds { lacks_times: self.mixes_outcomes, ..self }
     }
 
     /// Returns the bounds for histograms whose buckets end at these ascending times. `None` stands for no histogram yet.
@@ -121,6 +137,8 @@ impl BucketBounds {
             lacks_max: self.lacks_max || other.lacks_max,
             lacks_min: self.lacks_min || other.lacks_min,
             lacks_sum: self.lacks_sum || other.lacks_sum,
+            mixes_outcomes: self.mixes_outcomes || other.mixes_outcomes,
+            lacks_times: self.lacks_times || other.lacks_times,
             edges_ns,
         }
     }
@@ -143,6 +161,16 @@ impl BucketBounds {
     /// Returns whether any of the histograms has not reported its maximum.
     pub fn lacks_max(&self) -> bool {
         self.lacks_max
+    }
+
+    /// Returns whether any of the histograms has had the times of its successes and failures only together.
+    pub fn mixes_outcomes(&self) -> bool {
+        self.mixes_outcomes
+    }
+
+    /// Returns whether the events are [one outcome](BucketBounds::of_one_outcome) of such a histogram.
+    pub(super) fn lacks_times(&self) -> bool {
+        self.lacks_times
     }
 
     /// Returns the least time that the request of an event can have taken.

@@ -4,7 +4,8 @@
 //! merging. A read may count such values as successes: see [`Marking`](super::Marking).
 
 use super::Rollup;
-use crate::domain::{Outcome, OutcomeKind, SketchConfig};
+use crate::domain::{BucketBounds, Outcome, OutcomeKind, SketchConfig};
+use std::sync::Arc;
 
 /// The outcomes of a rollup. At least one of its values has one.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -43,6 +44,9 @@ impl Rollup {
         outcomes.parts[kind as usize] = Part::Everything;
         outcomes.statuses.extend(self.statuses().iter().filter(|(outcome, _)| outcome.kind() == Some(kind)));
         only.outcomes = Some(Box::new(outcomes));
+        if let Some(bounds) = only.buckets.as_mut().filter(|bounds| bounds.mixes_outcomes()) {
+            *bounds = Arc::new(BucketBounds::clone(bounds).of_one_outcome());
+        }
         Some(only)
     }
 

@@ -1,16 +1,20 @@
 //! Reads the durations of a rollup from its [stored times](ResponseTime::stored).
 //!
 //! In ascending order, the stored times are those of the failures without a duration, the durations of 0 ms, and all other durations.
+//! If the rollup has one outcome of a histogram that [mixes them](BucketBounds::mixes_outcomes), none of its times is a duration.
 
 use super::{Rollup, Values};
-use crate::domain::{NS_PER_MS, OutcomeKind, ResponseTime, Sketch, SketchConfig, ratio, value_of_bin};
+use crate::domain::{BucketBounds, NS_PER_MS, OutcomeKind, ResponseTime, Sketch, SketchConfig, ratio, value_of_bin};
 use std::borrow::Cow;
 use std::ops::Range;
 
 impl Rollup {
-    /// Returns how many values are failures without a duration.
+    /// Returns how many values have no known duration.
     #[inline]
     pub fn untimed_count(&self) -> u64 {
+        if self.lacks_times() {
+            return self.count;
+        }
         if self.min.0 > 0 {
             return 0;
         }
@@ -26,7 +30,7 @@ impl Rollup {
 
     /// Returns the exact sum of the durations in ns.
     pub fn timed_sum_ns(&self, config: &SketchConfig) -> u128 {
-        self.sum_ns.saturating_sub(self.instant_failures(config).into())
+        if self.lacks_times() { 0 } else { self.sum_ns.saturating_sub(self.instant_failures(config).into()) }
     }
 
     /// Returns the average duration in ms, the double nearest to the exact one; zero if there is none.
@@ -66,6 +70,9 @@ impl Rollup {
 
     /// Returns the distribution of the durations.
     pub fn timed_values(&self, config: &SketchConfig) -> Cow<'_, Values> {
+        if self.lacks_times() {
+            return Cow::default();
+        }
         let (untimed, instant) = (self.untimed_count(), self.instant_failures(config));
         if untimed + instant == 0 {
             return Cow::Borrowed(&self.values);
@@ -91,10 +98,18 @@ impl Rollup {
     /// Returns the ranks of the stored times that are durations of 0 ms. The ranks before them are untimed.
     #[inline]
     pub(in crate::domain) fn ranks_of_zero(&self, config: &SketchConfig) -> Range<u64> {
+        if self.lacks_times() {
+            return self.count..self.count;
+        }
         if self.min > ResponseTime::INSTANT {
             return 0..0;
         }
         self.untimed_count()..self.count.min(self.zeros() + self.instant_failures(config))
+    }
+
+    #[inline]
+    fn lacks_times(&self) -> bool {
+        self.buckets().is_some_and(BucketBounds::lacks_times)
     }
 
     /// Returns how many failures took 0 ms.
@@ -204,6 +219,22 @@ mod tests {
             assert!(!Statistic::Average.is_known(&rollup) && !Statistic::Quantile(Quantile::MEDIAN).is_known(&rollup));
             assert_eq!(Statistic::Apdex(NS_PER_MS).of(&rollup, &config).high, 0.0);
             assert_eq!(statistics(&[(504, None, count)]), [0.0; 3]);
+        }
+    }
+
+    #[test]
+    fn one_outcome_of_a_histogram_that_mixes_them_has_no_durations() {
+        let config = SketchConfig::default();
+        for count in [5, 500] {
+            let mut rollup = rollup_of(&[(200, Some(10), count), (500, Some(30), count)], &config);
+            rollup.mark_buckets(&BucketBounds::NARROWEST.with_mixed_outcomes(true).into());
+            assert_eq!((rollup.untimed_count(), rollup.average_ms(&config)), (0, 20.0));
+            for only in OutcomeKind::ALL.map(|kind| rollup.only(kind).unwrap()) {
+                assert_eq!((only.count(), only.timed_count(), only.timed_sum_ns(&config)), (count as u64, 0, 0));
+                assert_eq!([only.timed_min(&config), only.timed_max(&config)], [ResponseTime(0); 2]);
+                assert_eq!(only.quantiles(&[Quantile::MEDIAN], &config)[0].value_ms, 0.0);
+                assert_eq!(*only.timed_values(&config), Values::default());
+            }
         }
     }
 }

@@ -38,9 +38,12 @@ export function hasTimes(statistics) {
   return statistics.untimed_count !== statistics.count;
 }
 
-/** Says how many failures have no duration, if there are any. @param {Statistics | null | undefined} statistics */
+/** Says which requests have no duration, if there are any. @param {Statistics | null | undefined} statistics */
 export function untimedNote(statistics) {
   const count = statistics?.untimed_count;
+  if (count && count > (statistics.error_count ?? 0)) {
+    return "A histogram has the response times of successes and failures only together.";
+  }
   return count ? `The response times leave out ${counted(count, "failed request")} without a duration.` : undefined;
 }
 
