@@ -36,6 +36,8 @@ pub struct Requests {
     pub shared: Option<Shared>,
     pub interval_ns: Range<u64>,
     pub distribution: Distribution,
+    /// Chooses their times, if their place in a batch must not. A stream gets the same times however its samples are divided.
+    pub seed: Option<u64>,
     /// The end and the trace ID of each exemplar.
     pub exemplars: Vec<(u64, Vec<u8>)>,
     /// The size of its attributes and trace IDs. Unlike that of `shared`, it depends on no setting.
@@ -76,7 +78,7 @@ pub fn collect(body: &[u8], encoding: Encoding, rules: &Rules) -> Result<Collect
 }
 
 impl Collected {
-    /// Adds the requests of a delta point.
+    /// Adds the requests of a delta point, and returns them.
     pub fn add(
         &mut self,
         (app, instance): (Arc<str>, Arc<Instance>),
@@ -84,14 +86,14 @@ impl Collected {
         (point, mut distribution): (&Point<'_>, Distribution),
         scope: Scope,
         (rules, encoding): (&Rules, Encoding),
-    ) {
+    ) -> &mut Requests {
         distribution.buckets.shrink_to_fit();
         let exemplars = point.exemplars.iter().map(|exemplar| {
             let mut trace_id = Vec::new();
             write_hex(&exemplar.trace_id, encoding, &mut trace_id);
             (exemplar.time_ns, trace_id)
         });
-        self.points.push(Requests {
+        self.points.push_mut(Requests {
             app,
             instance,
             scope,
@@ -99,8 +101,9 @@ impl Collected {
             interval_ns: point.start_ns..point.end_ns,
             distribution,
             exemplars: exemplars.collect(),
+            seed: None,
             text_bytes: text_bytes(point),
-        });
+        })
     }
 }
 

@@ -141,7 +141,7 @@ impl Division {
     /// Returns the rows of the point with this number, each with a time in ns.
     pub fn values(self, point: &Requests, number: u64) -> impl Iterator<Item = (Value, u64)> {
         // Otherwise the first requests of all points would have the same time.
-        let seed = xxh3_64_with_seed(&point.interval_ns.end.to_le_bytes(), number);
+        let seed = xxh3_64_with_seed(&point.interval_ns.end.to_le_bytes(), point.seed.unwrap_or(number));
         let (values, slices) = match self {
             Division::Weighted { point_rows_max } => {
                 (point.distribution.values(weight(point.distribution.count, point_rows_max)), Vec::new())

@@ -95,7 +95,7 @@ fn flawed_points_are_lost_at_their_own_time_or_else_at_the_present_unless_they_a
     let mut timeless = point(7, "/b", "200");
     timeless["timeUnixNano"] = Value::Null;
     let body = export("shop", &[scope("x", NEW, &[point(10, "/a", "500"), point(99, "/health", "200"), timeless])]);
-    let expected = [(loss(START, Flaw::Cumulative), 10), (loss(NOW, Flaw::Cumulative), 7)];
+    let expected = [(loss(START, Flaw::Cumulative), 10), (loss(NOW, Flaw::NoTime), 7)];
     assert_eq!(stored(&cumulative(&body), &rules, TimeLimits::NONE), expected.into());
 }
 

@@ -7,9 +7,10 @@
 //!
 //! `survey` and `collected` walk the body with `resources`. `protobuf` and `json` decode its points, `point` checks them, and `values`
 //! chooses the response times. Cumulative points first become deltas in `cumulative`, which gets its samples from `pushed` for an
-//! export, and from `scraped` for a source.
+//! export, and from `scraped` for a source. `borrowed` gives times to the requests of counters.
 
 mod attributes;
+mod borrowed;
 #[cfg(test)]
 mod cases;
 mod collected;
@@ -36,12 +37,12 @@ mod values;
 
 pub use attributes::Shown;
 pub use cumulative::{
-    Counted, Counting, Name, Reading, Role, Sample, Samples, Skipped, Subtraction, YOUNG_MS, are_of_one_process,
+    Counted, Counting, Kind, Name, Reading, Role, Sample, Samples, Skipped, Subtraction, YOUNG_MS, are_of_one_process,
 };
 pub use export::export;
 pub use flaw::Flaw;
 pub use identity::add_label;
 pub use pushed::Export;
 pub use resources::unit_ns;
-pub use scraped::{ScrapedPoint, repeated_scopes, scraped_instance};
+pub use scraped::{ScrapedPoint, repeated_scopes, scraped_instance, shows_outcome};
 pub use survey::{Survey, Witness, survey};

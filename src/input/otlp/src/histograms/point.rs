@@ -13,7 +13,7 @@ pub const BUCKETS_MAX: usize = 16_384;
 pub const LIST_MAX: usize = 256;
 
 /// More than a million requests a second, for one route and status of one process.
-const REQUESTS_MAX: u64 = 100_000_000;
+pub const REQUESTS_MAX: u64 = 100_000_000;
 
 /// A Collector forgets a series after an hour without a scrape, and then sends its whole history again in one longer point.
 const INTERVAL_NS_MAX: u64 = MS_PER_HOUR * NS_PER_MS;

@@ -95,6 +95,7 @@ impl Export {
                 let (histogram, point) = &points[gain.place];
                 let scope = sender.scope(&gain.minutes());
                 let origin = Origin {
+                    borrowed: None,
                     resource: sender.resource,
                     instance: instance.clone(),
                     point: point.clone(),

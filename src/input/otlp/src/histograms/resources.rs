@@ -213,6 +213,9 @@ pub fn unit_ns(name: &str, unit: &str) -> Option<f64> {
     if name == "http_server_request_duration" {
         return ns_of("s");
     }
+    if name == "envoy_http_downstream_rq_time" {
+        return ns_of("ms");
+    }
     let mut parts = name.rsplit(['_', '.']);
     ns_of(parts.next()?).or_else(|| parts.filter(|part| part.ends_with("seconds")).find_map(ns_of))
 }

@@ -1,6 +1,7 @@
 //! Gives the histograms that a source has read from Prometheus the same meaning as those of an export. Pure.
 
-use super::cumulative::{Origin, Sample, Subtraction};
+use super::borrowed::{self, Times};
+use super::cumulative::{Kind, Origin, Sample, Subtraction};
 use super::flaw::Flaw;
 use super::point::Point;
 use super::resources::{Scope, unit_ns};
@@ -10,6 +11,7 @@ use crate::protocol::Encoding;
 use crate::resource::{Resource, ResourceBuilder};
 use crate::rules::Rules;
 use hourmark_model::domain::{AppId, Outcome, RouteTemplates};
+use hourmark_readers::spans::Series;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -31,6 +33,11 @@ pub struct ScrapedPoint<'a> {
 pub fn scraped_instance(attributes: &[(&str, &str)], rules: &Rules) -> Option<Instance> {
     let resource = resource(attributes, rules);
     AppId::check(&resource.app).is_ok().then(|| Instance::of(&resource, rules))
+}
+
+/// Returns whether a label shows a success or a failure by itself.
+pub fn shows_outcome(name: &str, value: &str) -> bool {
+    Series::read([(name, value)].into_iter()).outcome != Outcome::UNKNOWN
 }
 
 /// Returns the instrumentations of one process whose requests another one has too. Each point comes with the name of its own.
@@ -67,6 +74,18 @@ impl<'a> ScrapedPoint<'a> {
         self.unit_ns().and_then(|unit_ns| self.decoded().all_requests(unit_ns)).err().filter(is_lasting)
     }
 
+    /// Returns whether its requests count, as far as its labels and the exclusions decide.
+    pub fn counts(&self, rules: &Rules) -> bool {
+        let point = self.decoded();
+        point.series().is_request() && point.meaning(rules).is_some()
+    }
+
+    /// Returns the times of some new requests, given their counts and their sum, or else those of all its requests.
+    fn times(&self, new: Option<(&[u64], Option<f64>)>) -> Times {
+        let (counts, sum) = new.unwrap_or((self.counts, self.sum));
+        ScrapedPoint { labels: Vec::new(), counts, sum, ..*self }.decoded().all_requests(self.unit_ns()?)
+    }
+
     fn unit_ns(&self) -> Result<f64, Flaw> {
         unit_ns(self.metric, "").ok_or(Flaw::UnknownUnit)
     }
@@ -101,7 +120,11 @@ impl Subtraction<'_> {
     ) {
         let rules = self.rules;
         let mut known_periods = None;
-        for gain in self.subtract(sample) {
+        let gains = self.subtract(sample);
+        let mut borrowed = borrowed::lend(sample, &gains, |place, new| series_at(place).1.times(new));
+        let counting =
+            gains.into_iter().enumerate().filter(|(_, gain)| sample.readings[gain.place].kind != Kind::Lender);
+        for (number, gain) in counting {
             let (attributes, point) = series_at(gain.place);
             let resource = resource(&attributes, rules);
             let instance = Arc::new(Instance::of(&resource, rules));
@@ -113,7 +136,8 @@ impl Subtraction<'_> {
                 periods.iter().filter(|period| period.overlaps(&gain.minutes())).map(|period| period.minutes());
             let scope = Scope { minutes: minutes.collect(), is_divisible: true };
             let (point, unit_ns, encoding) = (point.decoded(), point.unit_ns(), Encoding::Protobuf);
-            self.keep(sample, gain, Origin { resource: &resource, instance, point, unit_ns, encoding, periods, scope });
+            let (resource, borrowed) = (&resource, borrowed.remove(&number));
+            self.keep(sample, gain, Origin { resource, instance, point, unit_ns, borrowed, encoding, periods, scope });
         }
     }
 }

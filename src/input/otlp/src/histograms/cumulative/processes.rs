@@ -6,10 +6,10 @@
 
 use super::run::{Run, Step};
 use super::sample::{INTERVAL_MS, Name, Role, Sample, UNPROVEN_MAX, YOUNG_MS};
-use crate::histograms::Flaw;
 use hourmark_model::domain::{Hour, MS_PER_MINUTE};
 use hourmark_model::format::POINTS_HOURS;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Linux has the time of its boot in whole seconds, so a start time moves by this much when the clock is adjusted.
 const START_JITTER_MS: u64 = 1000;
@@ -84,7 +84,9 @@ impl Processes {
             return self.join_with_past(place, sample);
         }
         let id = self.0.iter().flat_map(|process| &process.names).map(|known| known.id + 1).max().unwrap_or(0);
-        let place = self.0.iter().rposition(|process| process.may_have(sample)).unwrap_or_else(|| {
+        let related = self.0.iter().rposition(|process| process.may_have(sample));
+        let related = related.or_else(|| self.0.iter().rposition(|process| process.may_have_new_sidecar(sample)));
+        let place = related.unwrap_or_else(|| {
             self.0.push(Process::default());
             self.0.len() - 1
         });
@@ -103,7 +105,7 @@ impl Processes {
         let is_past = |process: &Process| {
             is_ahead
                 && has_ended(process)
-                && process.may_have(sample)
+                && (process.may_have(sample) || process.may_have_new_sidecar(sample))
                 && process.runs.iter().any(|run| run.goes_on_in(sample))
         };
         let Some(past) = self.0.iter().position(is_past) else { return place };
@@ -136,14 +138,19 @@ impl Process {
         let is_related = |KnownName { name, .. }: &KnownName| match (name.start_ms, sample.name.start_ms) {
             (Some(known_ms), Some(start_ms)) if known_ms == start_ms => true,
             _ if name.target != sample.name.target => false,
-            // The start time may be that of a sidecar, which has restarted alone.
-            (Some(known_ms), Some(start_ms)) => {
-                known_ms.abs_diff(start_ms) <= START_JITTER_MS || (start_ms >= run.to_ms && run.goes_on_in(sample))
-            }
+            (Some(known_ms), Some(start_ms)) => known_ms.abs_diff(start_ms) <= START_JITTER_MS,
             _ => true,
         };
         self.names.iter().any(is_related)
             && !run.known(sample).any(|(reading, stream)| stream.contradicts(reading, sample.time_ms))
+    }
+
+    /// Returns whether the start time of a sample can be that of a sidecar of this process, which has just restarted alone.
+    fn may_have_new_sidecar(&self, sample: &Sample) -> bool {
+        let goes_on = |run: &Run| sample.name.start_ms >= Some(run.to_ms) && run.goes_on_in(sample);
+        self.names.iter().any(|known| known.name.target == sample.name.target)
+            && is_young(sample.name, sample.time_ms)
+            && self.nearest_run(sample).is_some_and(goes_on)
     }
 
     fn is_disproved_by(&self, sample: &Sample) -> bool {
@@ -159,8 +166,13 @@ impl Process {
 
     fn add(&mut self, sample: &Sample, step: &mut Step) {
         let before = self.runs_before(sample);
+        let next = self.runs.get(before);
+        let has_later_seed = next.is_some_and(|next| next.from_ms < sample.from_ms);
+        let reduced = next.and_then(|next| next.without_own_requests(sample));
+        let sample = reduced.as_ref().unwrap_or(sample);
         let current = before.checked_sub(1).map(|place| &mut self.runs[place]);
         match (sample.role, current) {
+            (Role::Seed, _) if has_later_seed => {}
             (Role::Seed, Some(run)) if sample.time_ms <= run.to_ms => {}
             // Of several seeds, the last one counts, because the history has the requests between them.
             (Role::Seed, Some(run)) if run.from_ms == run.to_ms && run.to_ms >= sample.floor_ms => {
@@ -183,11 +195,18 @@ impl Process {
             let is_within = sample.name.start_ms >= Some(sample.from_ms) && is_young(sample.name, run.from_ms);
             let earlier =
                 (is_within || run.from_ms == sample.time_ms).then(|| run_from_zero(sample, run.from_ms)).flatten();
+            // No earlier sample will come, because the history of this reader includes the seed.
+            if earlier.is_none() && run.is_seeded && run.from_ms >= sample.from_ms {
+                self.runs[0].is_seeded = false;
+                step.lose_unproven(sample);
+            }
             place += usize::from(earlier.is_some());
             self.runs.splice(..0, earlier);
         }
         let [.., earlier, run] = &mut self.runs[..=place] else { return place };
-        if earlier.to_ms < sample.floor_ms.min(run.from_ms) || !earlier.reach(run, sample, step) {
+        // Something else may have counted the time before that of the reader, without leaving points.
+        let is_own_gap = run.from_ms >= sample.from_ms && earlier.to_ms >= sample.floor_ms.min(run.from_ms);
+        if !is_own_gap || !earlier.reach(run, sample, step) {
             return place;
         }
         let run = self.runs.remove(place);
@@ -196,18 +215,18 @@ impl Process {
     }
 }
 
-/// Returns whether ascending samples with different names are of one process. That needs a stream that two of the names have.
+/// Returns whether ascending samples with different names are of one process. Each name needs a stream that another one has too.
 pub fn are_of_one_process(samples: impl Iterator<Item = Sample>) -> bool {
     let mut processes = Processes::default();
-    let mut has_common_stream = false;
+    let mut targets_by_series: BTreeMap<u64, BTreeSet<u64>> = BTreeMap::new();
     for sample in samples {
-        has_common_stream |= processes.0.iter().any(|process| {
-            let own = process.id_of(sample.name);
-            process.runs.iter().flat_map(|run| run.known(&sample)).any(|(_, stream)| Some(stream.writer) != own)
-        });
+        for reading in &sample.readings {
+            targets_by_series.entry(reading.series).or_default().insert(sample.name.target);
+        }
         processes.add(&sample, Hour(0), &mut Step::new(u64::MAX, usize::MAX));
     }
-    processes.0.len() == 1 && has_common_stream
+    let with_common_stream = BTreeSet::from_iter(targets_by_series.values().filter(|all| all.len() > 1).flatten());
+    processes.0.len() == 1 && targets_by_series.values().flatten().all(|target| with_common_stream.contains(target))
 }
 
 /// Returns a run that ends at a sample. `is_first`: the process has no earlier one.
@@ -235,10 +254,12 @@ fn first_run(sample: &Sample, is_first: bool, step: &mut Step) -> Run {
         run.advance(sample, step);
         return run;
     }
-    let mut run = Run::empty(time_ms, 0);
+    // The seeds of such a process cover its whole life, so a stream that they all lack is new.
+    let is_seen_whole = sample.role == Role::Seed && sample.name.start_ms >= Some(sample.floor_ms);
+    let mut run = Run::empty(time_ms, if is_seen_whole { 0 } else { time_ms + YOUNG_MS });
     run.begin_at(sample, step);
     if sample.role == Role::Scraped {
-        step.gains.extend((0..sample.readings.len()).map(|place| sample.lose(place, Flaw::Unproven)));
+        step.lose_unproven(sample);
     }
     run
 }

@@ -24,8 +24,10 @@ pub struct Run {
     pub to_ms: u64,
     /// Before this time, a stream may be unknown only because the first samples have lacked it.
     pub complete_from_ms: u64,
-    /// The requests that it has counted.
-    requests: u64,
+    /// Whether it begins at a seed, whose requests nobody has counted or stored as lost yet.
+    pub is_seeded: bool,
+    /// The requests that it has seen since a time.
+    seen: (u64, u64),
     /// By [`Reading::key`]. The layout has them in a place of their own.
     #[serde(skip)]
     pub streams: BTreeMap<(u64, Option<u64>), Stream>,
@@ -48,17 +50,24 @@ pub struct Step {
 impl Run {
     /// Returns a run without streams.
     pub fn empty(time_ms: u64, complete_from_ms: u64) -> Run {
-        Run { from_ms: time_ms, to_ms: time_ms, complete_from_ms, requests: 0, streams: BTreeMap::new() }
+        Run {
+            from_ms: time_ms,
+            to_ms: time_ms,
+            complete_from_ms,
+            is_seeded: false,
+            seen: (0, time_ms),
+            streams: BTreeMap::new(),
+        }
     }
 
-    /// Makes it begin and end at a sample, whose requests do not count.
+    /// Makes it begin and end at a sample, whose requests do not count. It notices restarts and shared streams as if they did.
     pub fn begin_at(&mut self, sample: &Sample, step: &mut Step) {
-        *self =
-            Run { streams: std::mem::take(&mut self.streams), ..Run::empty(sample.time_ms, sample.time_ms + YOUNG_MS) };
-        for reading in sample.readings.iter().filter(|reading| step.has_room_for_stream(reading)).collect::<Vec<_>>() {
-            let mut stream = Stream::new(reading.counts.compact(), sample.time_ms, step.writer);
-            stream.first = (sample.role != Role::CountedElsewhere).then(|| stream.last.clone());
-            self.streams.insert(reading.key(), stream);
+        let mut uncounted = Step { writer: step.writer, ..Step::new(u64::MAX, step.stream_bytes) };
+        self.advance(sample, &mut uncounted);
+        step.stream_bytes = uncounted.stream_bytes;
+        (self.from_ms, self.is_seeded) = (self.to_ms, sample.role == Role::Seed);
+        for stream in self.streams.values_mut() {
+            stream.first = (sample.role != Role::CountedElsewhere).then(|| (stream.time_ms, stream.last.clone()));
         }
     }
 
@@ -95,7 +104,7 @@ impl Run {
                 None
             };
             if let Some(Requests::New(rises, _)) = &requests {
-                self.requests = self.requests.saturating_add(total(rises.iter().copied()));
+                self.seen.0 = self.seen.0.saturating_add(total(rises.iter().copied()));
             }
             step.gains.extend(requests.map(|requests| Gain { place, times_ms: begin_ms..time_ms, requests }));
         }
@@ -108,7 +117,7 @@ impl Run {
     /// Counts the requests up to the first points of the next run. `sample` gives them their buckets. Returns whether none is left.
     pub fn reach(&mut self, next: &Run, sample: &Sample, step: &mut Step) -> bool {
         let first_of = |(place, reading): (usize, &Reading)| {
-            let counts = reading.counts.shaped_like_this(next.streams.get(&reading.key())?.first.as_ref()?);
+            let counts = reading.counts.shaped_like_this(&next.streams.get(&reading.key())?.first.as_ref()?.1);
             Some((place, Reading { counts, ..*reading }))
         };
         let (places, readings): (Vec<_>, _) = sample.readings.iter().enumerate().filter_map(first_of).unzip();
@@ -118,11 +127,28 @@ impl Run {
         !step.is_cut_short && places.len() == next.streams.values().filter(|stream| stream.first.is_some()).count()
     }
 
+    /// Returns a sample from before it without the requests that it counts itself; `None` if the sample has no such requests.
+    ///
+    /// A stream that the last seed has lacked counts from an earlier seed.
+    pub fn without_own_requests(&self, sample: &Sample) -> Option<Sample> {
+        let first_of = |reading: &Reading| {
+            let (time_ms, first) = self.streams.get(&reading.key())?.first.as_ref()?;
+            (*time_ms < sample.time_ms && first.total() < reading.counts.total()).then_some(first)
+        };
+        let reduced = |reading: &Reading| {
+            let counts = first_of(reading)
+                .map_or_else(|| reading.counts.clone(), |first| reading.counts.shaped_like_this(first));
+            Reading { counts, ..*reading }
+        };
+        let has_any = sample.readings.iter().any(|reading| first_of(reading).is_some());
+        has_any.then(|| Sample { readings: sample.readings.iter().map(reduced).collect(), ..*sample })
+    }
+
     /// Joins it with the run that it has [reached](Run::reach).
     pub fn join(&mut self, next: Run) {
         self.to_ms = next.to_ms;
         self.complete_from_ms = self.complete_from_ms.min(next.complete_from_ms);
-        self.requests = self.requests.saturating_add(next.requests);
+        self.seen.0 = self.seen.0.saturating_add(next.seen.0);
         for (key, mut stream) in next.streams {
             stream.first = self.streams.remove(&key).and_then(|earlier| earlier.first);
             self.streams.insert(key, stream);
@@ -154,9 +180,10 @@ impl Run {
         let later = || self.known(sample).filter(|(_, stream)| stream.is_before(time_ms));
         let fallen = Vec::from_iter(later().filter(|(reading, stream)| stream.has_fallen_to(reading, time_ms)));
         let Some(since_ms) = fallen.iter().map(|(_, stream)| stream.time_ms).min() else { return };
-        let rate_ms = u128::from(self.to_ms - self.from_ms).max(1);
+        let (requests, seen_from_ms) = self.seen;
+        let rate_ms = u128::from(self.to_ms - seen_from_ms).max(1);
         let possible =
-            u128::from(UNPROVEN_MAX) + SURGE_MAX * u128::from(self.requests) * u128::from(time_ms - since_ms) / rate_ms;
+            u128::from(UNPROVEN_MAX) + SURGE_MAX * u128::from(requests) * u128::from(time_ms - since_ms) / rate_ms;
         let is_low = |pairs: &[(&Reading, &Stream)]| {
             let new = total(pairs.iter().map(|(reading, _)| reading.counts.total()));
             new <= total(pairs.iter().map(|(_, stream)| stream.last.total())) / 2 && u128::from(new) <= possible
@@ -254,6 +281,11 @@ impl Step {
         Step { writer: 0, event_bytes, stream_bytes, is_cut_short: false, gains: Vec::new() }
     }
 
+    /// Takes all requests of a sample for lost, because they may have counted before.
+    pub fn lose_unproven(&mut self, sample: &Sample) {
+        self.gains.extend((0..sample.readings.len()).map(|place| sample.lose(place, Flaw::Unproven)));
+    }
+
     /// Reserves an upper estimate for the rows of a rise, by the numbers in `division.rs`.
     fn has_room_for_events(&mut self, stream: &Stream, reading: &Reading, length_ms: u64) -> bool {
         const TEXT_BYTES: u64 = 128;
@@ -262,7 +294,7 @@ impl Step {
             return true;
         }
         let rows_of_bucket = 11 * (length_ms / INTERVAL_MS + 2).min(4);
-        let rows = requests.min(reading.counts.filled_buckets() as u64 * rows_of_bucket);
+        let rows = requests.min(reading.buckets() as u64 * rows_of_bucket);
         let bytes = (TEXT_BYTES + 20 * rows + requests / 4096).min(Step::EVENT_BYTES);
         self.is_cut_short |= bytes > self.event_bytes;
         self.event_bytes -= if self.is_cut_short { 0 } else { bytes };

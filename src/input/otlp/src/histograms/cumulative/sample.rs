@@ -66,8 +66,26 @@ pub struct Reading {
     pub start_ms: Option<u64>,
     /// Whether a Collector may have made that time up, from its own first scrape.
     pub may_be_older: bool,
+    /// What it knows about its requests.
+    pub kind: Kind,
     /// Its counts, with the empty buckets.
     pub counts: Counts,
+}
+
+/// What a stream knows about its requests. Many libraries have their times in a histogram, and their outcomes only on counters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    /// A histogram, whose requests count.
+    Histogram,
+    /// A histogram that only lends its times to counters.
+    Lender,
+    /// A counter, which has a single bucket. Its requests count with borrowed times.
+    Counter {
+        /// The [series](Reading::series) that has them. It is in the same sample.
+        lender: u64,
+        /// How many buckets that one has.
+        buckets: usize,
+    },
 }
 
 /// The requests of a stream since it began.
@@ -152,7 +170,12 @@ impl Reading {
             (edge, count)
         });
         let counts = Counts { buckets: buckets.collect(), sum: sum.filter(|sum| sum.is_finite()) };
-        Reading { series, start_ms: None, may_be_older: false, counts }
+        Reading { series, start_ms: None, may_be_older: false, kind: Kind::Histogram, counts }
+    }
+
+    /// Returns how many buckets its requests can be in.
+    pub fn buckets(&self) -> usize {
+        if let Kind::Counter { buckets, .. } = self.kind { buckets } else { self.counts.filled_buckets() }
     }
 
     /// Identifies its stream within its process.

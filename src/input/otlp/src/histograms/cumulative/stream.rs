@@ -30,8 +30,8 @@ pub struct Stream {
     pub time_ms: u64,
     /// The ID of the name under which that point was read.
     pub writer: u32,
-    /// The point at which the counting began, if an import of history may still count the requests before it.
-    pub first: Option<Counts>,
+    /// The time and the point at which the counting began, if an import of history may still count the requests before it.
+    pub first: Option<(u64, Counts)>,
     falls: Option<Box<Falls>>,
 }
 

@@ -5,6 +5,7 @@ use super::run::Step;
 use super::sample::{Gain, Requests, Role, Sample, total};
 use super::stored;
 use crate::histograms::Flaw;
+use crate::histograms::borrowed::Times;
 use crate::histograms::collected::Collected;
 use crate::histograms::point::Point;
 use crate::histograms::resources::Scope;
@@ -14,6 +15,7 @@ use crate::protocol::Encoding;
 use crate::resource::Resource;
 use crate::rules::Rules;
 use bytes::Bytes;
+use cluster_base::planted;
 use hourmark_model::domain::{EventTime, HistogramPeriod, Minute, NS_PER_MS};
 use hourmark_model::format::{self, Address, POINTS_BYTES_MAX, PointsChange};
 use std::collections::{BTreeMap, BTreeSet};
@@ -70,6 +72,8 @@ pub struct Origin<'a> {
     pub(in crate::histograms) point: Point<'a>,
     /// The nanoseconds of its unit, or why it cannot count.
     pub(in crate::histograms) unit_ns: Result<f64, Flaw>,
+    /// The times of the requests of a counter.
+    pub(in crate::histograms) borrowed: Option<Times>,
     pub(in crate::histograms) encoding: Encoding,
     /// The periods in which it counts.
     pub(in crate::histograms) periods: &'a [&'a HistogramPeriod],
@@ -89,7 +93,8 @@ impl<'r> Subtraction<'r> {
             // The other half is for the streams to get further buckets.
             let load = |value: Bytes| {
                 let stream_bytes = (POINTS_BYTES_MAX / 2).saturating_sub(value.len());
-                Ok(Loaded { processes: stored::decode(&value)?, value, stream_bytes })
+                let known = if planted::has("ignores-stored-point") { &[][..] } else { &value };
+                Ok(Loaded { processes: stored::decode(known)?, value, stream_bytes })
             };
             addresses.insert(address, value.map(load).transpose()?);
         }
@@ -125,7 +130,7 @@ impl<'r> Subtraction<'r> {
 
     /// Turns a gain of a sample into events, or into a loss.
     pub(in crate::histograms) fn keep(&mut self, sample: &Sample, gain: Gain, origin: Origin<'_>) {
-        let Origin { resource, instance, point, unit_ns, encoding, periods, scope } = origin;
+        let Origin { resource, instance, point, unit_ns, borrowed, encoding, periods, scope } = origin;
         if scope.minutes.is_empty() || !point.series().is_request() || point.meaning(self.rules).is_none() {
             return;
         }
@@ -134,29 +139,29 @@ impl<'r> Subtraction<'r> {
             Requests::New(counts, sum) => {
                 let times_ns = gain.times_ms.start * NS_PER_MS..gain.times_ms.end * NS_PER_MS;
                 let delta = point.with_requests(counts, *sum, times_ns);
-                match unit_ns.and_then(|unit_ns| delta.new_requests(unit_ns)) {
+                match borrowed.unwrap_or_else(|| unit_ns.and_then(|unit_ns| delta.new_requests(unit_ns))) {
                     Ok((distribution, bounds)) => {
                         let overlapping = periods.iter().filter(|period| period.overlaps(&delta.minutes()));
                         overlapping.for_each(|period| widen(&mut self.round.widened, period, &bounds));
                         let app = instance.app.as_str().into();
-                        return self.round.collected.add(
+                        let added = self.round.collected.add(
                             (app, instance),
                             resource,
                             (&delta, distribution),
                             scope,
                             (self.rules, encoding),
                         );
+                        added.seed = Some(sample.readings[gain.place].series ^ sample.name.target);
+                        return;
                     }
                     Err(flaw) => (total(counts.iter().copied()), flaw),
                 }
             }
         };
         // Of a whole lifetime, only the share that its reader should have counted is missing.
-        let first_ms = scope
-            .minutes
-            .last()
-            .map_or(0, |minutes| minutes.start.start().0)
-            .max(sample.from_ms.min(sample.time_ms.saturating_sub(1)));
+        let read_from_ms = if gain.times_ms.start < sample.floor_ms { sample.from_ms } else { 0 };
+        let first_ms = scope.minutes.last().map_or(0, |minutes| minutes.start.start().0);
+        let first_ms = first_ms.max(read_from_ms.min(sample.time_ms.saturating_sub(1)));
         let Gain { times_ms, requests, .. } = Gain { requests: Requests::Lost(requests, flaw), ..gain }.since(first_ms);
         let is_within = scope.minutes.iter().any(|minutes| minutes.contains(&Minute::at(EventTime(times_ms.end))));
         if let Requests::Lost(requests @ 1.., flaw) = requests {
