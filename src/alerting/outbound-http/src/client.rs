@@ -108,6 +108,12 @@ impl Client {
         Client { headers, certificate, tls: Arc::default(), ..self }
     }
 
+    /// Returns a client with another limit for the size of a body.
+    #[must_use]
+    pub fn with_body_bytes_max(self, bytes: usize) -> Client {
+        Client { body_limits: (bytes, self.body_limits.1), ..self }
+    }
+
     /// `url` must come from [`address::parse`]. `limit` is the time from the DNS lookup to the response.
     pub fn send<'a>(
         &'a self,

@@ -1,29 +1,22 @@
 //! The three kinds of queries that a source sends. None of them lets the server compute anything from the histograms.
 
 use crate::error::Error;
+use crate::exporters::{METRICS, VERSION_METRICS, counter_of};
+use crate::horizon::Horizon;
 use crate::labels::Labels;
-use crate::response::{self, Response, Series};
+use crate::memory::{Memory, RESPONSE_BYTES_MAX, Reservation};
+use crate::response::{self, Newest, Response, Series};
 use crate::scrapes::{START_TIME, SUFFIXES, UP};
 use async_trait::async_trait;
-use cluster_base::environment::Tasks;
-use hourmark_model::domain::{MS_PER_HOUR, MS_PER_MINUTE};
+use bytes::Bytes;
+use cluster_base::environment::{Tasks, lock};
+use hourmark_model::domain::MS_PER_HOUR;
 use hourmark_model::format::PrometheusSelection;
 use hourmark_otlp::histograms::unit_ns;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::Arc;
-
-/// The request histograms of the usual clients, the preferred one first.
-const METRICS: [&str; 7] = [
-    "http_server_request_duration_seconds",
-    "http_server_requests_seconds",
-    "http_request_duration_seconds",
-    "http_server_request_duration",
-    "http_server_duration_milliseconds",
-    "flask_http_request_duration_seconds",
-    "starlette_request_duration_seconds",
-];
+use std::sync::{Arc, Mutex};
 
 /// The histograms with one of these words describe the monitoring itself or outgoing calls, or repeat a usual one.
 const UNSUGGESTED: [&str; 6] = ["prometheus_", "alertmanager_", "grafana_", "thanos_", "client", "highr"];
@@ -40,11 +33,8 @@ const RANGE_MS_MIN: u64 = 2000;
 /// The most samples that the parts of a divided query may have together. They take about 100 MB.
 const DIVIDED_SAMPLES_MAX: usize = 4_000_000;
 
-/// A scrape has the time at which it began, and becomes visible when it has ended. Its default timeout is 10 seconds.
-const SETTLE_MS: u64 = 15_000;
-
-/// How long a target without a new scrape holds the source back.
-const HOLD_MS_MAX: u64 = 2 * MS_PER_MINUTE;
+/// By how much the memory for a response grows if that does not fit. The server computes each try in full, so there must be few.
+const GROWTH: usize = 16;
 
 /// Thanos would otherwise mix the samples of replicas, and both it and VictoriaMetrics would hide failures. Other servers ignore these.
 const PARAMETERS: [(&str, &str); 4] =
@@ -53,17 +43,29 @@ const PARAMETERS: [(&str, &str); 4] =
 /// Reaches one server. `hourmark-sources` implements it.
 #[async_trait]
 pub trait Transport: Send + Sync + 'static {
-    /// Sends a GET for a path below `/api/v1/`. The error is a message without credentials.
-    async fn get(&self, path: &str, query: &str) -> Result<Response, String>;
+    /// Sends a GET for a path below `/api/v1/`. It reads at most `bytes_max` of the body. The error has no credentials.
+    async fn get(&self, path: &str, query: &str, bytes_max: usize) -> Result<Response, String>;
 }
 
 /// The values that some labels may have.
 type Choices<'a> = BTreeMap<&'a str, BTreeSet<&'a str>>;
 
+/// What a query asks for. Each kind has its own usual size.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Subject {
+    Names,
+    Newest,
+    Targets,
+    Scrapes,
+}
+
 /// One server, and what a source reads from it.
 pub struct Api {
     transport: Arc<dyn Transport>,
     tasks: Tasks,
+    memory: Memory,
+    /// The JSON that the next query reserves memory for.
+    expected_bytes: Mutex<BTreeMap<Subject, usize>>,
     pub(crate) selection: Arc<PrometheusSelection>,
     /// The names of the histograms, the preferred one first.
     pub(crate) metrics: Arc<[String]>,
@@ -71,9 +73,10 @@ pub struct Api {
 
 impl Api {
     /// Creates the client. It parses responses on `tasks`.
-    pub fn new(transport: Arc<dyn Transport>, tasks: &Tasks, selection: PrometheusSelection) -> Api {
+    pub fn new(transport: Arc<dyn Transport>, tasks: &Tasks, memory: &Memory, selection: PrometheusSelection) -> Api {
         let metrics = selection.metric.clone().map_or_else(|| METRICS.map(str::to_owned).into(), |name| [name].into());
-        Api { transport, tasks: tasks.clone(), selection: Arc::new(selection), metrics }
+        let (tasks, memory, selection) = (tasks.clone(), memory.clone(), Arc::new(selection));
+        Api { transport, tasks, memory, expected_bytes: Mutex::default(), selection, metrics }
     }
 
     /// Returns the names of all metrics with each of these endings.
@@ -98,13 +101,17 @@ impl Api {
         names: &[String],
         times_ms: &Range<u64>,
     ) -> Result<BTreeSet<String>, Error> {
-        Ok(self.label_values(label, &self.selector(names, &Choices::new()), times_ms).await?.into_iter().collect())
+        Ok(self
+            .label_values(label, &self.selector(&any_of(names), &Choices::new()), times_ms)
+            .await?
+            .into_iter()
+            .collect())
     }
 
     /// Returns the classic histograms whose names suggest that they have requests.
     pub(crate) async fn other_metrics(&self, times_ms: &Range<u64>) -> Result<Vec<String>, Error> {
         let matchers = self.selection.matchers.as_deref().map(|matchers| format!(",{matchers}")).unwrap_or_default();
-        let selector = format!(r#"{{__name__=~".*(http|request).*_bucket"{matchers}}}"#);
+        let selector = format!(r#"{{__name__=~".*(http|request|grpc_server).*_bucket"{matchers}}}"#);
         let names = self.label_values("__name__", &selector, times_ms).await?;
         let metrics = names.iter().filter_map(|name| name.strip_suffix("_bucket"));
         let is_suggested =
@@ -112,30 +119,26 @@ impl Api {
         Ok(metrics.filter(is_suggested).map(str::to_owned).collect())
     }
 
-    /// Returns the time before which the scrapes of all current targets are visible; `None` if the server has no such target.
-    ///
-    /// The node's clock must not decide, because a server can be behind, or can receive its samples late.
-    pub(crate) async fn complete_until(&self, now_ms: u64) -> Result<Option<u64>, Error> {
+    /// Returns how far the scrapes of the current targets reach; `None` if the server has no such target.
+    pub(crate) async fn horizon(&self, now_ms: u64) -> Result<Option<Horizon>, Error> {
         let jobs = Vec::from_iter(self.histogram_jobs(&(now_ms.saturating_sub(MS_PER_HOUR)..now_ms)).await?);
-        let mut newest_ms = Vec::new();
+        let mut newest = Vec::new();
         for jobs in jobs.chunks(JOBS_MAX) {
-            newest_ms.extend(self.newest_scrapes(&of_jobs(jobs)).await?);
+            newest.extend(self.newest_scrapes(&of_jobs(jobs)).await?);
         }
         // If all services are gone, the other targets show that the server still works, so that their silence is noticed.
-        if newest_ms.is_empty() {
-            newest_ms = self.newest_scrapes(&Choices::new()).await?;
+        if newest.is_empty() {
+            newest = self.newest_scrapes(&Choices::new()).await?;
         }
-        let latest_ms = newest_ms.iter().copied().max().unwrap_or(0);
-        let oldest_ms = newest_ms.into_iter().filter(|time_ms| time_ms + HOLD_MS_MAX >= latest_ms).min();
-        Ok(oldest_ms.map(|time_ms| time_ms.saturating_sub(SETTLE_MS)))
+        Ok(Horizon::of(&newest))
     }
 
     /// Returns some of the series that describe the scrapes of the jobs with histograms.
     pub(crate) async fn target_samples(&self, names: &[&str], times_ms: &Range<u64>) -> Result<Vec<Series>, Error> {
-        let names = Vec::from_iter(names.iter().map(|name| (*name).to_owned()));
         let mut all = Vec::new();
         for jobs in Vec::from_iter(self.histogram_jobs(times_ms).await?).chunks(JOBS_MAX) {
-            all.extend(self.samples_in_parts(&names, &of_jobs(jobs), times_ms).await?);
+            let selector = self.selector(&any_of(names), &of_jobs(jobs));
+            all.extend(self.samples_in_parts(Subject::Targets, &selector, times_ms).await?.0);
         }
         Ok(all)
     }
@@ -147,28 +150,34 @@ impl Api {
         targets: &[&Labels],
         times_ms: &Range<u64>,
         may_divide: bool,
-    ) -> Result<Vec<Series>, Error> {
-        let names = [[UP, START_TIME].map(str::to_owned).into(), self.names(&SUFFIXES)].concat();
+    ) -> Result<(Vec<Series>, Reservation), Error> {
+        let counters = BTreeSet::from_iter(self.metrics.iter().filter_map(|metric| counter_of(metric)));
+        let names =
+            [[UP, START_TIME].map(str::to_owned).into(), self.names(&SUFFIXES), Vec::from_iter(counters)].concat();
         let choices =
             ["job", "instance"].map(|name| (name, targets.iter().map(|target| target.get(name)).collect())).into();
-        match may_divide {
-            true => self.samples_in_parts(&names, &choices, times_ms).await,
-            false => self.samples(&names, &choices, times_ms).await,
+        let selector = self.selector(&format!("{}|{VERSION_METRICS}", any_of(&names)), &choices);
+        if may_divide {
+            return self.samples_in_parts(Subject::Scrapes, &selector, times_ms).await;
         }
+        let mut memory = self.reserve(Subject::Scrapes).await;
+        Ok((self.samples((Subject::Scrapes, &mut memory), &selector, times_ms).await?, memory))
     }
 
     /// Like [`Api::samples`], but halves a time range that is too large. A series then appears once for each part.
     async fn samples_in_parts(
         &self,
-        names: &[String],
-        choices: &Choices<'_>,
+        subject: Subject,
+        selector: &str,
         times_ms: &Range<u64>,
-    ) -> Result<Vec<Series>, Error> {
+    ) -> Result<(Vec<Series>, Reservation), Error> {
+        let mut memory = self.reserve(subject).await;
         let mut all = Vec::new();
         let mut parts = vec![times_ms.clone()];
         while let Some(part) = parts.pop() {
-            match self.samples(names, choices, &part).await {
+            match self.samples((subject, &mut memory), selector, &part).await {
                 Err(Error::TooLarge(_)) if part.end - part.start > RANGE_MS_MIN => {
+                    memory.grow_to(RESPONSE_BYTES_MAX).await;
                     let middle = part.start.midpoint(part.end);
                     parts.extend([middle..part.end, part.start..middle]);
                 }
@@ -180,20 +189,21 @@ impl Api {
                 ));
             }
         }
-        Ok(all)
+        Ok((all, memory))
     }
 
-    /// Returns the raw samples of the series with these names.
+    /// Returns the raw samples of some series.
     async fn samples(
         &self,
-        names: &[String],
-        choices: &Choices<'_>,
+        reserved: (Subject, &mut Reservation),
+        selector: &str,
         times_ms: &Range<u64>,
     ) -> Result<Vec<Series>, Error> {
-        let query = format!("{}[{}s]", self.selector(names, choices), (times_ms.end - times_ms.start) / 1000 + 2);
+        let query = format!("{selector}[{}s]", (times_ms.end - times_ms.start) / 1000 + 2);
         let time = format!("{}.{:03}", times_ms.end / 1000, times_ms.end % 1000);
+        let json = self.get(reserved, "query", &[("query", &query), ("time", &time)]).await?;
         let times_ms = times_ms.clone();
-        self.get("query", &[("query", &query), ("time", &time)], move |json| response::series(json, &times_ms)).await
+        self.compute(move || response::series(&json, &times_ms)).await
     }
 
     /// Runs work that takes too long for an async thread. A panic is a crash of the reader, and not of the node.
@@ -205,30 +215,56 @@ impl Api {
     async fn label_values(&self, label: &str, selector: &str, times_ms: &Range<u64>) -> Result<Vec<String>, Error> {
         let [start, end] = [times_ms.start / 1000, times_ms.end / 1000 + 1].map(|seconds| seconds.to_string());
         let parameters = [("match[]", selector), ("start", &start), ("end", &end)];
-        self.get(&format!("label/{label}/values"), &parameters, response::names).await
+        let mut memory = self.reserve(Subject::Names).await;
+        let json = self.get((Subject::Names, &mut memory), &format!("label/{label}/values"), &parameters).await?;
+        self.compute(move || response::names(&json)).await
     }
 
-    async fn newest_scrapes(&self, choices: &Choices<'_>) -> Result<Vec<u64>, Error> {
-        let up = self.selector(&[UP.to_owned()], choices);
+    async fn newest_scrapes(&self, choices: &Choices<'_>) -> Result<Vec<Newest>, Error> {
+        let up = self.selector(UP, choices);
         // In VictoriaMetrics, `timestamp` alone also returns the targets that are gone.
-        self.get("query", &[("query", &format!("timestamp({up}) and {up}"))], response::times).await
+        let query = format!("timestamp({up}) and {up}");
+        let mut memory = self.reserve(Subject::Newest).await;
+        let json = self.get((Subject::Newest, &mut memory), "query", &[("query", &query)]).await?;
+        self.compute(move || response::newest(&json)).await
     }
 
-    async fn get<T: Send + 'static>(
+    async fn reserve(&self, subject: Subject) -> Reservation {
+        let bytes = lock(&self.expected_bytes).get(&subject).copied().unwrap_or(0);
+        self.memory.reserve(bytes).await
+    }
+
+    /// Returns the JSON of a response. If that does not fit its memory, it reserves more, and asks again.
+    async fn get(
         &self,
+        (subject, memory): (Subject, &mut Reservation),
         path: &str,
         parameters: &[(&str, &str)],
-        parse: impl FnOnce(&[u8]) -> Result<T, Error> + Send + 'static,
-    ) -> Result<T, Error> {
+    ) -> Result<Bytes, Error> {
         let query =
             form_urlencoded::Serializer::new(String::new()).extend_pairs(parameters).extend_pairs(PARAMETERS).finish();
-        let response = self.transport.get(path, &query).await.map_err(Error::Server)?;
-        self.compute(move || parse(&response::body(response)?)).await
+        loop {
+            let bytes_max = memory.response_bytes();
+            let response = self.transport.get(path, &query, bytes_max).await.map_err(Error::Server)?;
+            let json = self.compute(move || response::body(response, bytes_max)).await?;
+            // It shrinks slowly, because the small responses of new scrapes alternate with the large ones of the history.
+            let expected = (2 * json.as_ref().map_or(bytes_max, Bytes::len)).max(bytes_max / 4 * 3);
+            lock(&self.expected_bytes).insert(subject, expected);
+            match json {
+                Some(json) => return Ok(json),
+                None if memory.grow_to(GROWTH * bytes_max).await => {}
+                None => {
+                    return Err(Error::TooLarge(format!("a response of Prometheus exceeds {} MiB", bytes_max >> 20)));
+                }
+            }
+        }
     }
 
-    fn selector(&self, names: &[String], choices: &Choices<'_>) -> String {
-        let mut matchers = vec![one_of("__name__", names.iter().map(String::as_str))];
-        matchers.extend(choices.iter().map(|(label, values)| one_of(label, values.iter().copied())));
+    /// `names` is a regular expression.
+    fn selector(&self, names: &str, choices: &Choices<'_>) -> String {
+        let matcher = |label: &str, pattern: &str| format!("{label}=~{}", serde_json::Value::from(pattern));
+        let mut matchers = vec![matcher("__name__", names)];
+        matchers.extend(choices.iter().map(|(label, values)| matcher(label, &any_of(values))));
         matchers.push(r#"quantile="""#.to_owned());
         matchers.extend(self.selection.matchers.clone());
         format!("{{{}}}", matchers.join(","))
@@ -239,11 +275,8 @@ fn of_jobs(jobs: &[String]) -> Choices<'_> {
     [("job", jobs.iter().map(String::as_str).collect())].into()
 }
 
-/// Returns a matcher in which each value stays text.
-fn one_of<'a>(label: &str, values: impl Iterator<Item = &'a str>) -> String {
-    let escaped = |value: &str| {
-        let escape = |letter: char| r"\.+*?()|[]{}^$".contains(letter).then_some('\\').into_iter().chain([letter]);
-        String::from_iter(value.chars().flat_map(escape))
-    };
-    format!("{label}=~{}", serde_json::Value::from(Vec::from_iter(values.map(escaped)).join("|")))
+/// Returns a regular expression in which each value stays text.
+fn any_of(values: impl IntoIterator<Item = impl AsRef<str>>) -> String {
+    let escape = |letter: char| r"\.+*?()|[]{}^$".contains(letter).then_some('\\').into_iter().chain([letter]);
+    Vec::from_iter(values.into_iter().map(|value| String::from_iter(value.as_ref().chars().flat_map(escape)))).join("|")
 }

@@ -5,11 +5,14 @@ use std::sync::Arc;
 /// The labels that name an app, the preferred one first.
 pub const APP: &[&str] = &["app_kubernetes_io_name", "app", "application", "service", "job"];
 
+/// The attribute of an OpenTelemetry resource that has its version.
+pub const VERSION: &str = "service.version";
+
 /// Attributes of an OpenTelemetry resource, each with the labels that give it.
 const RESOURCE: [(&str, &[&str]); 4] = [
     ("service.instance.id", &["pod", "instance"]),
-    ("service.version", &["app_kubernetes_io_version", "service_version", "version"]),
-    ("deployment.environment.name", &["environment", "env"]),
+    (VERSION, &["app_kubernetes_io_version", "service_version", "version"]),
+    ("deployment.environment.name", &["environment", "env", "namespace", "kubernetes_namespace"]),
     ("cloud.region", &["region"]),
 ];
 

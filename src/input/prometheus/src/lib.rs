@@ -10,9 +10,13 @@
 //! only a bookmark. `docs/internals/decisions/0043-read-raw-samples-from-prometheus.md` has the alternatives.
 
 mod api;
+mod counters;
 mod error;
+mod exporters;
 mod histogram;
+mod horizon;
 mod labels;
+mod memory;
 mod pages;
 mod periods;
 mod position;
@@ -22,15 +26,17 @@ mod reader;
 mod response;
 mod samples;
 mod scrapes;
+mod streams;
 #[cfg(test)]
 mod tests;
 mod twins;
 
 pub use api::{Api, Transport};
 pub use error::Error;
+pub use memory::Memory;
 pub use periods::{Host, Periods, release};
 pub use position::{HISTORY, LIVE, offset_at, positions, time_of};
 pub use preview::{Preview, preview};
 pub use progress::Progress;
 pub use reader::Reader;
-pub use response::{RESPONSE_BYTES_MAX, Response};
+pub use response::Response;

@@ -3,6 +3,7 @@
 use crate::api::Api;
 use crate::error::Error;
 use crate::labels::Labels;
+use crate::memory::Reservation;
 use crate::periods::RANGE_MS_MAX;
 use crate::response::Series;
 use crate::scrapes::{Target, Targets, UP};
@@ -56,8 +57,8 @@ pub struct Pages<'a> {
 
 /// What comes next in a range.
 pub enum Fetched {
-    /// The series of some instances.
-    Page(Vec<Series>),
+    /// The series of some instances, and the memory for counting them.
+    Page(Vec<Series>, Reservation),
     /// These targets of an instance have more series than can be read.
     Skipped(Vec<Labels>),
     /// The range is too long, and the size has shrunk.
@@ -87,12 +88,13 @@ impl<'a> Pages<'a> {
         let targets = api.compute(move || Targets::new(&ups)).await;
         let answering = targets.by_instance.iter().filter(|(_, targets)| targets.values().any(Target::is_up));
         let rest = answering.rev().map(|(instance, _)| instance.clone()).collect();
-        size.skipped.retain(|_, until| Instant::now() < *until);
+        size.skipped.retain(|instance, until| Instant::now() < *until || targets.by_instance.contains_key(instance));
         Ok(Pages { api, times_ms, targets, rest, first_size: (size.instances, size.held_ranges), least_samples })
     }
 
     /// Fetches the next page. `length_ms` is the length of the range without its overlap.
     pub async fn next(&mut self, size: &mut Size, length_ms: u64) -> Result<Fetched, Error> {
+        let mut may_divide = false;
         loop {
             let Some(next) = self.rest.last() else {
                 size.held_ranges = size.held_ranges.saturating_sub(1);
@@ -101,6 +103,12 @@ impl<'a> Pages<'a> {
                 }
                 return Ok(Fetched::End);
             };
+            if size.skipped.get(next).is_some_and(|until| *until <= Instant::now()) {
+                match self.can_read_one_scrape(next).await? {
+                    true => size.skipped.remove(next),
+                    false => size.skipped.insert(next.clone(), Instant::now() + SKIPPED_FOR),
+                };
+            }
             if size.skipped.contains_key(next) {
                 let targets = self.targets.by_instance[next].keys().cloned().collect();
                 self.rest.pop();
@@ -110,24 +118,26 @@ impl<'a> Pages<'a> {
                 .rest
                 .iter()
                 .rev()
-                .take(size.instances)
+                .take(if may_divide { 1 } else { size.instances })
                 .take_while(|instance| !size.skipped.contains_key(*instance));
             let instances = Vec::from_iter(wanted.map(|instance| &self.targets.by_instance[instance]));
             let (count, targets) = (instances.len(), Vec::from_iter(instances.into_iter().flat_map(BTreeMap::keys)));
-            let may_divide = count == 1 && length_ms <= RANGE_MS_MIN;
             match self.api.scrape_samples(&targets, &self.times_ms, may_divide).await {
-                Ok(series) => {
+                Ok((series, memory)) => {
                     let per_instance = (samples_in(&series) / count).max(1);
                     let most = if size.held_ranges > 0 { size.instances } else { 2 * size.instances };
                     size.instances = (SAMPLES_TARGET / per_instance).clamp(1, most.min(INSTANCES_MAX));
                     self.least_samples = self.least_samples.max(per_instance);
                     self.rest.truncate(self.rest.len() - count);
-                    return Ok(Fetched::Page(series));
+                    return Ok(Fetched::Page(series, memory));
                 }
                 Err(Error::TooLarge(_)) if count > 1 => (size.instances, size.held_ranges) = (count / 2, HELD_RANGES),
-                Err(Error::TooLarge(_)) if !may_divide => {
-                    (size.range_ms, size.held_ranges) = ((length_ms / 2).max(RANGE_MS_MIN), HELD_RANGES);
-                    return Ok(Fetched::TooLong);
+                Err(Error::TooLarge(_)) if !may_divide && self.can_read_one_scrape(next).await? => {
+                    if length_ms > RANGE_MS_MIN {
+                        (size.range_ms, size.held_ranges) = ((length_ms / 2).max(RANGE_MS_MIN), HELD_RANGES);
+                        return Ok(Fetched::TooLong);
+                    }
+                    may_divide = true;
                 }
                 // The other instances were not the cause.
                 Err(Error::TooLarge(_)) => {
@@ -138,8 +148,18 @@ impl<'a> Pages<'a> {
             }
         }
     }
+
+    /// Tries the last scrape of an instance. If that is too large, shorter ranges would only keep the server busy.
+    async fn can_read_one_scrape(&self, instance: &str) -> Result<bool, Error> {
+        let targets = &self.targets.by_instance[instance];
+        let last_ms = targets.values().map(|target| target.last_ms).max().unwrap_or(0);
+        match self.api.scrape_samples(&Vec::from_iter(targets.keys()), &(last_ms..last_ms + 1), false).await {
+            Err(Error::TooLarge(_)) => Ok(false),
+            read => read.map(|_| true),
+        }
+    }
 }
 
-pub fn samples_in(series: &[Series]) -> usize {
+fn samples_in(series: &[Series]) -> usize {
     series.iter().map(Series::samples).sum()
 }

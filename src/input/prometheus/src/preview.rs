@@ -7,13 +7,14 @@ use crate::pages::INSTANCES_MAX;
 use crate::periods::{self, Host};
 use crate::position::{offset_at, time_of};
 use crate::samples::{LOOK_BACK_MS, Naming};
-use crate::scrapes::{START_TIME, Target, Targets, UP, as_point, assemble};
+use crate::scrapes::{START_TIME, Target, Targets, UP, assemble};
+use crate::streams::as_point;
 use crate::twins::{self, OVERLAP_MS};
 use hourmark_admin_api::{PrometheusApp, left_out_warning};
 use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};
 use hourmark_model::format::PrometheusSource;
 use hourmark_otlp::Rules;
-use hourmark_otlp::histograms::unit_ns;
+use hourmark_otlp::histograms::{Kind, unit_ns};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
@@ -30,6 +31,9 @@ const JOBS_AGE_MS: Range<u64> = MS_PER_HOUR..7 * 24 * MS_PER_HOUR;
 
 /// The most jobs or metrics that each kind of advice names.
 const NAMED_MAX: usize = 10;
+
+/// The usual first segments of the paths for scrapes and health probes.
+const PROBES: [&str; 8] = ["metrics", "actuator", "health", "healthz", "healthcheck", "livez", "ready", "readyz"];
 
 /// What a source would read.
 #[derive(Default)]
@@ -71,9 +75,13 @@ pub async fn preview(
     source: &PrometheusSource,
     now: EventTime,
 ) -> Result<Preview, Error> {
-    let deadline = Instant::now() + SAMPLING_TIME_MAX;
+    let began = Instant::now();
+    let deadline = began + SAMPLING_TIME_MAX;
     let age_ms = now.0.saturating_sub(source.since.start().0).clamp(JOBS_AGE_MS.start, JOBS_AGE_MS.end);
-    let warnings = check_jobs(api, &(now.0.saturating_sub(age_ms)..now.0)).await?;
+    let mut warnings = check_jobs(api, &(now.0.saturating_sub(age_ms)..now.0)).await?;
+    let horizon = api.horizon(now.0).await?;
+    warnings
+        .extend(horizon.and_then(|horizon| horizon.advice(now..EventTime(now.0 + began.elapsed().as_millis() as u64))));
     let mut preview = Preview { warnings, ..Preview::default() };
     let rules = Rules { splits_environments: source.selection.splits_environments, ..host.rules() };
     let app_label = source.selection.app_label.as_deref();
@@ -94,7 +102,7 @@ pub async fn preview(
             Vec::from_iter(newest().flat_map(|(target, _)| targets.by_instance[target.get("instance")].keys()));
         let times_ms = || newest().map(|(_, target)| target.last_ms);
         let times_ms = times_ms().min().unwrap_or(0).saturating_sub(OVERLAP_MS)..times_ms().max().unwrap_or(0) + 1;
-        let series = match timeout_at(deadline, api.scrape_samples(&with_twins, &times_ms, false)).await {
+        let (series, _memory) = match timeout_at(deadline, api.scrape_samples(&with_twins, &times_ms, false)).await {
             Err(_) => break,
             // The reader would divide such a query.
             Ok(Err(Error::TooLarge(_))) => continue,
@@ -106,7 +114,7 @@ pub async fn preview(
             api.compute(move || twins::mask(&assemble(series, &own.metrics), |scrape| own.first_app(scrape))).await;
         for (key, service) in page {
             let Some(scrape) = scrapes.iter().rfind(|scrape| scrape.target == *service.targets[0].0) else { continue };
-            if scrape.is_masked && service.may_repeat {
+            if scrape.copy_of.is_some() && service.may_repeat {
                 repeating.insert(*key);
                 continue;
             }
@@ -115,6 +123,9 @@ pub async fn preview(
                     scrape.target.pairs().chain(key.labels.as_exposed()).any(|(name, _)| Some(name) == app_label);
                 let Some(instance) = naming.instance(&scrape.target, &key.labels) else { continue };
                 let point = as_point(key, histogram, &api.metrics);
+                if key.kind == Kind::Lender || !point.counts(&naming.rules) {
+                    continue;
+                }
                 let own = seen.entry(instance.app).or_default();
                 if !own.instances.contains(scrape.target.get("instance")) {
                     own.instances.extend(service.targets.iter().map(|(target, _)| target.get("instance").to_owned()));
@@ -122,7 +133,10 @@ pub async fn preview(
                 point.metric.clone_into(&mut own.metric);
                 own.routes.extend(point.route());
                 own.has_unknown_outcome |= !point.has_outcome();
-                own.flaw = own.flaw.take().or(point.flaw().map(|flaw| flaw.to_string()));
+                own.flaw = own
+                    .flaw
+                    .take()
+                    .or(point.flaw().filter(|_| key.kind == Kind::Histogram).map(|flaw| flaw.to_string()));
             }
         }
     }
@@ -179,6 +193,16 @@ pub fn explain_repeated(job: &str) -> String {
     )
 }
 
+/// Says how to leave out the scrapes and the health probes among some routes, if there are any.
+fn explain_probes<'a>(routes: impl Iterator<Item = &'a String>) -> Option<String> {
+    let first_segments = BTreeSet::from_iter(routes.filter_map(|route| route.split('/').nth(1)));
+    let found = PROBES.iter().filter(|probe| first_segments.contains(*probe));
+    let flags = found.map(|probe| format!(" --route '/{probe}*'")).reduce(|all, flag| all + &flag)?;
+    Some(format!(
+        "scrapes or health probes count as requests. To leave them out, first run `hourmark otlp exclude{flags}`"
+    ))
+}
+
 /// Returns the advice for the jobs that cannot be read. Fails if that is all of them.
 async fn check_jobs(api: &Api, times_ms: &Range<u64>) -> Result<Vec<String>, Error> {
     let (jobs, mut advice) = usable_jobs(api, times_ms).await?;
@@ -227,12 +251,8 @@ impl Preview {
                 ));
             }
         }
-        for ((_, app), service) in &mut services {
+        for service in services.values_mut() {
             service.targets.sort_by_key(|(_, target)| std::cmp::Reverse(target.last_ms));
-            let namespaces = BTreeSet::from_iter(service.targets.iter().map(|(labels, _)| labels.get("namespace")));
-            self.warnings.extend((namespaces.len() > 1).then(|| {
-                format!("{app:?} combines the namespaces {namespaces:?}. To read one of them, add --select 'namespace=\"NAME\"'")
-            }));
         }
         services
     }
@@ -249,6 +269,7 @@ impl Preview {
         if seen.is_empty() && self.is_complete {
             self.warnings.push("no target has shown a request histogram in the last six minutes".to_owned());
         }
+        self.warnings.extend(explain_probes(seen.values().flat_map(|seen| &seen.routes)));
         for (app_id, Seen { metric, instances, routes, has_unknown_outcome, flaw }) in seen {
             let is_own =
                 settings.histograms_of(&app_id).any(|period| period.is_of(Some(source.id)) && period.to.is_none());
@@ -258,7 +279,7 @@ impl Preview {
                 self.warnings
                     .extend(flaw.map(|flaw| format!("some requests of {app_id:?} cannot count, because {flaw}")));
                 self.warnings.extend(has_unknown_outcome.then(|| {
-                    format!("the errors of {app_id:?} are unknown, because its histogram has no status: give it a label `status`")
+                    format!("the errors of {app_id:?} are unknown, because neither its histogram nor a counter with the same labels has a status: give the histogram a label `status`")
                 }));
             }
             if counted && !is_own && !free[&app_id].is_erased() {

@@ -6,7 +6,7 @@
 use crate::api::Api;
 use crate::error::Error;
 use crate::labels::Labels;
-use crate::pages::{Fetched, Pages, Size, samples_in};
+use crate::pages::{Fetched, Pages, Size};
 use crate::periods::{self, Claimant, Host};
 use crate::position::{HISTORY, LIVE, bookmark_of, offset_at, time_of};
 use crate::preview::{explain_repeated, usable_jobs};
@@ -28,7 +28,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// A poll costs the server by series, and hardly by sample, so polling for each scrape would be wasteful.
 const POLL_INTERVAL: Duration = Duration::from_secs(30);
@@ -36,13 +36,13 @@ const POLL_INTERVAL: Duration = Duration::from_secs(30);
 /// How soon a job that cannot be read is noticed.
 const ADVICE_INTERVAL: Duration = Duration::from_mins(10);
 
+/// A source does not count as running if its next page takes longer.
+const STANDSTILL_MAX: Duration = Duration::from_mins(1);
+
 const RETRY_WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// A time without any histogram is passed in steps of this length.
 const EMPTY_STEP_MS: u64 = 24 * MS_PER_HOUR;
-
-/// The memory of a sample while its page is counted.
-const SAMPLE_BYTES: usize = 48;
 
 const INVALID_APP: &str =
     "the name of their app is too long, or has a control character; choose another label with --app";
@@ -59,6 +59,8 @@ pub struct Reader {
     history: Track,
     /// The tracks have its health.
     progress: Mutex<Progress>,
+    /// What was wrong with the server's times in the last poll.
+    time_advice: Mutex<Option<String>>,
 }
 
 /// One of the two loops.
@@ -68,6 +70,8 @@ struct Track {
     end: EventTime,
     retries: Retries,
     size: Mutex<Size>,
+    /// Since when it has worked on its next page; `None` during a pause.
+    busy_since: Mutex<Option<Instant>>,
 }
 
 impl Reader {
@@ -82,7 +86,7 @@ impl Reader {
     ) -> Reader {
         let track = |number, end| {
             let retries = Retries::new(name, &writer.environment, Backoff::new(RETRY_WAIT_MIN, POLL_INTERVAL));
-            Track { number, end, retries, size: Mutex::default() }
+            Track { number, end, retries, size: Mutex::default(), busy_since: Mutex::default() }
         };
         Reader {
             name: name.to_owned(),
@@ -94,6 +98,7 @@ impl Reader {
             host,
             writer,
             progress: Mutex::default(),
+            time_advice: Mutex::default(),
         }
     }
 
@@ -110,10 +115,18 @@ impl Reader {
     /// Returns how far it is.
     pub fn progress(&self) -> Progress {
         let Health { is_running, error } = self.live.retries.health();
+        let standstill = lock(&self.live.busy_since).map(|since| since.elapsed()).filter(|time| *time > STANDSTILL_MAX);
+        let error = error.or(standstill.map(|time| {
+            format!(
+                "it has not advanced for {} seconds, because Prometheus, the cluster or other sources are busy",
+                time.as_secs()
+            )
+        }));
         let error =
             error.or(self.history.retries.health().error.map(|why| format!("cannot import the history: {why}")));
         let mut progress =
             Progress { is_running: is_running && error.is_none(), error, ..lock(&self.progress).clone() };
+        progress.advice.extend(lock(&self.time_advice).clone());
         let settings = self.host.rules().cluster;
         progress.left_out.retain(|app| !periods::has_claimed(&settings.histograms, self.definition.id, app));
         progress
@@ -155,13 +168,18 @@ impl Reader {
                 return Err(Error::Upgrading);
             }
             let began = Instant::now();
+            *lock(&track.busy_since) = Some(began);
             if time_of(wanted.start) >= complete {
                 complete = self.complete_until(track).await?;
             }
             let wanted = wanted.start..wanted.end.min(offset_at(complete));
-            if !wanted.is_empty()
-                && let Some(end) = self.read_range(track, &loaded, wanted, overlap_ms).await?
-            {
+            if !wanted.is_empty() {
+                let end = loop {
+                    match self.read_range(track, &loaded, wanted.clone(), overlap_ms).await? {
+                        Some(end) => break end,
+                        None => sleep(RETRY_WAIT_MIN).await,
+                    }
+                };
                 let mut parts = Parts::new();
                 self.cursor.advance(
                     &mut offsets,
@@ -174,27 +192,31 @@ impl Reader {
                 overlap_ms = OVERLAP_MS;
             }
             let reached = time_of(self.note_position(track, &offsets).start);
+            let took = began.elapsed();
             if track.number == LIVE && advised.is_none_or(|time| time.elapsed() >= ADVICE_INTERVAL) {
                 self.advise().await;
                 advised = Some(Instant::now());
             }
             track.retries.note_success();
+            *lock(&track.busy_since) = None;
             let has_caught_up = reached >= complete && reached < track.end;
-            let took = began.elapsed();
             sleep(if has_caught_up { POLL_INTERVAL.saturating_sub(took).max(took) } else { took }).await;
         }
     }
 
     /// Returns the time before which a track can read now.
     async fn complete_until(&self, track: &Track) -> Result<EventTime, Error> {
-        let complete = self.api.complete_until(self.now().0).await?.map(EventTime);
+        let asked = self.now();
+        let horizon = self.api.horizon(asked.0).await?;
+        *lock(&self.time_advice) = horizon.as_ref().and_then(|horizon| horizon.advice(asked..self.now()));
+        let complete = horizon.map(|horizon| horizon.complete);
         // A server that scrapes nothing any more can still have history.
         let complete = complete.or((track.number == HISTORY).then_some(track.end)).ok_or(Error::NoTargets)?;
         // If the server's clock is far ahead, its scrapes wait instead of being rejected.
         Ok(complete.min(track.end).min(self.writer.intake.time_limits().latest))
     }
 
-    /// Counts the start of the `wanted` offsets, and returns where that ends; `None` if it was too much.
+    /// Counts the start of the `wanted` offsets, and returns where that ends; `None` if that was too much, so that the next try asks for less.
     async fn read_range(
         &self,
         track: &Track,
@@ -219,12 +241,13 @@ impl Reader {
             let mut pages = Pages::list(&self.api, times_before(end), &mut size).await?;
             loop {
                 match pages.next(&mut size, time_of(end).0 - start_ms).await? {
-                    Fetched::Page(series) => self.count(series, loaded).await?,
+                    Fetched::Page(series, _memory) => self.count(series, loaded).await?,
                     Fetched::Skipped(targets) => self.lose(&targets, &minutes).await?,
                     Fetched::TooLong => return Ok(None),
                     Fetched::End => return Ok(Some(end)),
                 }
                 track.retries.note_progress();
+                *lock(&track.busy_since) = Some(Instant::now());
             }
         };
         let read = read.await;
@@ -235,8 +258,7 @@ impl Reader {
     /// Counts the scrapes of a page.
     async fn count(&self, series: Vec<Series>, loaded: &Arc<samples::Track>) -> Result<(), Error> {
         let intake = &self.writer.intake;
-        let mut permit = intake.admit().map_err(hourmark_ingest::Error::from)?;
-        permit.grow(samples_in(&series) * SAMPLE_BYTES).map_err(hourmark_ingest::Error::from)?;
+        let permit = intake.admit().map_err(hourmark_ingest::Error::from)?;
         let naming = self.naming();
         let divide =
             move || naming.divide(&twins::mask(&assemble(series, &naming.metrics), |scrape| naming.first_app(scrape)));
@@ -312,7 +334,8 @@ impl Reader {
     /// A failure keeps the earlier advice, because it must not hold up the scrapes.
     async fn advise(&self) {
         let now_ms = self.now().0;
-        if let Ok((_, mut advice)) = usable_jobs(&self.api, &(now_ms.saturating_sub(MS_PER_HOUR)..now_ms)).await {
+        let times_ms = now_ms.saturating_sub(MS_PER_HOUR)..now_ms;
+        if let Ok(Ok((_, mut advice))) = timeout(POLL_INTERVAL, usable_jobs(&self.api, &times_ms)).await {
             advice.extend(self.definition.selection.ignored_jobs.iter().map(|job| explain_repeated(job)));
             lock(&self.progress).advice = advice;
         }

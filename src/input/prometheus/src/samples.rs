@@ -1,9 +1,10 @@
 //! Divides scrapes among their apps, and decides which of them the source counts. Pure.
 
-use crate::labels::{Labels, resource};
+use crate::labels::{Labels, VERSION, resource};
 use crate::periods::{self, remembered_from};
 use crate::position::{HISTORY, LIVE, bookmark_of, offset_at, offset_of, time_of};
-use crate::scrapes::{Scrape, as_point};
+use crate::scrapes::Scrape;
+use crate::streams::as_point;
 use cluster_base::PartitionId;
 use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute, PeriodSource, slot_of};
 use hourmark_model::format::{Address, PrometheusSource};
@@ -111,7 +112,7 @@ impl Page {
             for ((counts, from_ms, floor_ms), places) in by_role {
                 let role = match counts {
                     false => Role::Seed,
-                    true if scrape.is_masked => Role::CountedElsewhere,
+                    true if scrape.copy_of.is_some() => Role::CountedElsewhere,
                     true => Role::Scraped,
                 };
                 let readings = places.iter().map(|place| scrape.reading(*place)).collect();
@@ -132,7 +133,10 @@ impl Samples for Page {
             if subtraction.takes(sample.address) {
                 subtraction.add_scrape(sample, |place| {
                     let (key, histogram) = &scrape.histograms[places[place]];
-                    (resource(&scrape.target, &key.labels, app_label.as_deref()), as_point(key, histogram, metrics))
+                    // A label of the target or of the series comes later, and so replaces it.
+                    let mut attributes = Vec::from_iter(scrape.version.as_deref().map(|version| (VERSION, version)));
+                    attributes.extend(resource(&scrape.target, &key.labels, app_label.as_deref()));
+                    (attributes, as_point(key, histogram, metrics))
                 });
             }
         }

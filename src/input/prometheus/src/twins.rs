@@ -1,8 +1,8 @@
 //! Finds the processes that several jobs scrape under different app names, and lets each count for one app at a time. Pure.
 //!
-//! Within an app, the table of points recognizes such a process. Different apps have different partitions, so the source decides: a scrape
-//! counts for the first target by its labels that has recently been scraped. The other apps only follow its points, so they continue
-//! exactly if that target ends.
+//! Within an app, the table of points recognizes such a process. Different apps have different partitions, so the source decides: the process
+//! counts for the app of the first target by its labels that has recently been scraped. The other apps ignore their own scrapes and follow
+//! its points, so they continue exactly if that target ends.
 
 use crate::labels::Labels;
 use crate::scrapes::Scrape;
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 /// Each range is read with this much of the time before it. That brings the parts of scrapes that were late, and shows who counts a twin.
 pub const OVERLAP_MS: u64 = 60_000;
 
-/// Returns the scrapes by instance and time, with a copy of each scrape of a twin for each of its apps.
+/// Returns the scrapes by instance and time, with a copy of each counting scrape of a twin for its other apps.
 pub fn mask(scrapes: &[Scrape], app_of: impl Fn(&Scrape) -> Option<String>) -> Vec<Scrape> {
     let mut all = Vec::new();
     for of_instance in scrapes.chunk_by(|one, next| one.target.get("instance") == next.target.get("instance")) {
@@ -52,12 +52,15 @@ fn for_each_app(scrapes: &[&Scrape], apps: &BTreeMap<&Labels, Option<String>>) -
         let times_ms = scrape.time_ms.saturating_sub(OVERLAP_MS)..=scrape.time_ms;
         let owner = scrapes.iter().filter(|other| times_ms.contains(&other.time_ms)).map(|other| &other.target).min();
         let counting = &apps[owner.unwrap_or(&scrape.target)];
-        let copy = |(app, target): (&&Option<String>, &&Labels)| Scrape {
-            target: Labels::clone(target),
-            is_masked: *app != counting,
-            ..Scrape::clone(scrape)
-        };
-        all.extend(first_targets.iter().map(copy));
+        if apps[&scrape.target] == *counting {
+            let copy = |target: &Labels| Scrape {
+                target: target.clone(),
+                copy_of: Some(scrape.target.clone()),
+                ..Scrape::clone(scrape)
+            };
+            all.push(Scrape::clone(scrape));
+            all.extend(first_targets.iter().filter(|(app, _)| **app != counting).map(|(_, target)| copy(target)));
+        }
     }
     all
 }

@@ -13,6 +13,11 @@ impl Config {
         self.memory_max / 2
     }
 
+    /// Bytes of the responses of Prometheus that sources are reading and counting.
+    pub fn source_bytes(&self) -> usize {
+        self.memory_max / 2
+    }
+
     /// Bytes of the store's page cache. The operating system caches its file as well.
     pub fn store_cache_bytes(&self) -> u64 {
         self.memory_max as u64 / 16

@@ -136,7 +136,7 @@ impl Node {
         );
         let writer = kafka.writer(Arc::new(RangeWriter::new(environment, intake.clone(), log)), &otlp);
         let (supervisor, [sources, corrections]) =
-            hourmark_sources::start(&cluster, &store, writer, otlp.clone(), &metrics.board);
+            hourmark_sources::start(&cluster, &store, writer, otlp.clone(), &metrics.board, config.source_bytes());
         host.serve_sources(supervisor);
         environment.tasks.spawn("unreported instances", otlp.clone().settle_instances(intake.clone()));
         environment.tasks.spawn("apps with new spans", otlp.clone().end_periods());

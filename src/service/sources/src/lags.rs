@@ -69,6 +69,11 @@ impl Lags {
         lock(&self.known).get(&source).map(Lag::requests_until)
     }
 
+    /// Returns whether a source was still importing its history at the last poll.
+    pub fn is_importing(&self, source: SourceId) -> bool {
+        lock(&self.known).get(&source).is_some_and(|lag| !lag.unread_history.is_empty())
+    }
+
     /// Returns the history that each importing source has not read yet.
     pub async fn unread_histories(&self) -> BTreeMap<SourceId, Range<Minute>> {
         let known = || {

@@ -27,7 +27,7 @@ use cluster::Cluster;
 use definitions::Definitions;
 use hourmark_kafka::consumer::Writer;
 use hourmark_metrics::GaugeCollector;
-use hourmark_prometheus::Host;
+use hourmark_prometheus::{Host, Memory};
 use hourmark_routes::admin::{correction_endpoints, source_endpoints};
 use hourmark_server::api::Endpoints;
 use hourmark_store::Store;
@@ -35,18 +35,22 @@ use manager::Manager;
 use readers::Readers;
 use std::sync::Arc;
 
-/// Starts the supervisor of this node's readers, and returns it with the routes for sources.
+/// Starts the supervisor of this node's readers, and returns it with the routes for sources. They share `memory_bytes` for the responses of
+/// Prometheus.
 pub fn start(
     cluster: &Cluster,
     store: &Store,
     writer: Writer,
     host: Arc<dyn Host>,
     gauges: &GaugeCollector,
+    memory_bytes: usize,
 ) -> (Arc<Supervisor>, [Endpoints; 2]) {
     let definitions = Definitions { cluster: cluster.clone(), environment: writer.ranges.environment.clone() };
     let writer = Arc::new(writer);
-    let readers = Readers { cluster: cluster.clone(), writer: writer.clone(), host: host.clone() };
+    let memory = Memory::new(memory_bytes);
+    let readers =
+        Readers { cluster: cluster.clone(), writer: writer.clone(), host: host.clone(), memory: memory.clone() };
     let supervisor = Supervisor::start(definitions.clone(), store.clone(), readers, gauges.clone());
-    let manager = Arc::new(Manager { definitions, writer, host });
+    let manager = Arc::new(Manager { definitions, writer, host, memory });
     (supervisor, [source_endpoints(manager.clone()), correction_endpoints(manager)])
 }

@@ -6,7 +6,7 @@ use cluster::Cluster;
 use hourmark_kafka::consumer::{self, Writer};
 use hourmark_metrics::SourceGauges;
 use hourmark_model::format::SourceDefinitions;
-use hourmark_prometheus::Host;
+use hourmark_prometheus::{Host, Memory};
 use hourmark_pull::Cursor;
 use std::sync::Arc;
 
@@ -15,6 +15,7 @@ pub struct Readers {
     pub cluster: Cluster,
     pub writer: Arc<Writer>,
     pub host: Arc<dyn Host>,
+    pub memory: Memory,
 }
 
 /// The reader of one source. Cheap to clone.
@@ -37,7 +38,7 @@ impl Readers {
             )));
         };
         let ranges = self.writer.ranges.clone();
-        let api = transport::api(&ranges.environment, source);
+        let api = transport::api(&ranges.environment, &self.memory, source);
         Reader::Prometheus(Arc::new(hourmark_prometheus::Reader::new(
             name,
             source.clone(),

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use cluster::environment::Environment;
 use hourmark_model::format::{PrometheusServer, PrometheusSource};
 use hourmark_outbound_http::{Client, Request, Unread, address};
-use hourmark_prometheus::{Api, RESPONSE_BYTES_MAX, Response, Transport};
+use hourmark_prometheus::{Api, Memory, Response, Transport};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,12 +20,13 @@ struct Http {
 }
 
 /// Returns the client of a source.
-pub fn api(environment: &Environment, source: &PrometheusSource) -> Api {
+pub fn api(environment: &Environment, memory: &Memory, source: &PrometheusSource) -> Api {
     let PrometheusServer { url, headers, ca, client } = source.server.clone();
     let headers = headers.into_iter().map(|header| (header.name, header.value)).collect();
-    let client = Client::new(environment, ca, RESPONSE_BYTES_MAX, TIMEOUT)
+    // Each query sets its own limit.
+    let client = Client::new(environment, ca, 0, TIMEOUT)
         .with_credentials(headers, client.map(|client| (client.chain, client.key)));
-    Api::new(Arc::new(Http { client, url }), &environment.tasks, source.selection.clone())
+    Api::new(Arc::new(Http { client, url }), &environment.tasks, memory, source.selection.clone())
 }
 
 /// Returns the URL that `/api/v1/` follows. The error does not repeat it.
@@ -48,12 +49,13 @@ pub fn base_url(text: &str) -> Result<String, String> {
 
 #[async_trait]
 impl Transport for Http {
-    async fn get(&self, path: &str, query: &str) -> Result<Response, String> {
+    async fn get(&self, path: &str, query: &str, bytes_max: usize) -> Result<Response, String> {
         let mut url = address::parse(&format!("{}/api/v1/{path}", self.url))?;
         url.set_query(Some(query));
         // Most of a response is repeated labels, so it shrinks to less than a tenth.
         let request = Request { headers: vec![("accept-encoding", "gzip".to_owned())], json: None };
-        let response = self.client.send(&url, request, TIMEOUT).await.map_err(explain)?;
+        let client = self.client.clone().with_body_bytes_max(bytes_max);
+        let response = client.send(&url, request, TIMEOUT).await.map_err(explain)?;
         let body = match response.extensions().get() {
             Some(Unread::Interrupted) => return Err("the response of Prometheus was interrupted".to_owned()),
             Some(Unread::TooLarge) => None,

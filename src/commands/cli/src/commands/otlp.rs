@@ -54,7 +54,8 @@ enum Action {
     /// Count the HTTP requests of some apps from their histograms instead of their spans
     ///
     /// The apps are switched at a whole minute, by event time. Their spans still give calls. Counts and averages stay
-    /// exact, and so do errors if the histogram has a status. Percentiles become estimates within the buckets.
+    /// exact, and so do errors if the histogram has a status. Percentiles become estimates within the buckets. An app without spans
+    /// counts from its histograms without this command.
     Histograms(Histograms),
     /// List the exclusions, the sampling rates and the apps with histograms
     List(Common),

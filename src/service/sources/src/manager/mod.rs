@@ -20,7 +20,7 @@ use hourmark_model::format::{
     Brokers, Sasl, SourceDefinition, SourceDefinitions, SourceFields, SourceId, SourceMode, TopicOffsets, next_offsets,
     topic_positions,
 };
-use hourmark_prometheus::Host;
+use hourmark_prometheus::{Host, Memory};
 use hourmark_routes::admin::{SourceAction, SourceError, SourceManager, TopicSharing};
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,6 +35,7 @@ pub struct Manager {
     pub definitions: Definitions,
     pub writer: Arc<Writer>,
     pub host: Arc<dyn Host>,
+    pub memory: Memory,
 }
 
 #[async_trait]

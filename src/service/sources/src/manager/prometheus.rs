@@ -35,7 +35,7 @@ impl Manager {
             new = PrometheusSource { server: new.server, selection: new.selection, ..known.clone() };
         }
 
-        let api = transport::api(environment, &new);
+        let api = transport::api(environment, &self.memory, &new);
         let preview =
             timeout(super::LOOKUP_TIMEOUT, hourmark_prometheus::preview(&api, &*self.host, name, &new, now)).await;
         let slow = "Prometheus did not respond in time; if it is reachable, read fewer targets with --select";

@@ -394,7 +394,7 @@ impl Target {
         tell(
             match all.sources.iter().any(|source| source.status.name == self.name && source.status.prometheus.is_some())
             {
-                true => "its events stay; a new source continues its apps where it has stopped",
+                true => "its events stay; a new source counts none of them again",
                 false => {
                     "its events stay; to read the topic again without counting them twice, erase them or use --from latest"
                 }

@@ -85,9 +85,7 @@ pub async fn add(arguments: &Add, url: &str) -> Outcome {
     if !created {
         tell(format_args!("source {name} already exists; it continues where it was, with these settings"));
         if arguments.from.is_some() {
-            tell(
-                "--from applies only to a new source; to import more history, remove the source and erase its apps first",
-            );
+            tell("--from applies only to a new source; to import more history, remove the source first");
         }
         return Ok(());
     }
