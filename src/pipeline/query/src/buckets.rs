@@ -7,7 +7,9 @@ use crate::read::partitions::Sources;
 use crate::read::reader::HoursPage;
 use crate::scan::Scan;
 use crate::scan::accumulator::Accumulator;
-use hourmark_model::domain::{AppId, AppKind, EventTime, HistogramPeriod, Minute, OtlpSettings, Rollup, is_companion};
+use hourmark_model::domain::{
+    AppId, AppKind, BucketBounds, EventTime, HistogramPeriod, Minute, OtlpSettings, Rollup, is_companion,
+};
 use hourmark_scan::{AppFilter, SeriesSelection};
 use std::ops::Range;
 use std::sync::Arc;
@@ -20,11 +22,13 @@ impl Query {
         self
     }
 
-    /// Returns the time before which all requests of an app have arrived, if sources read them.
+    /// Returns the time before which all requests of an app have arrived, if sources read them. An import leaves a gap before the new
+    /// scrapes, so no time is known during one.
     pub fn app_read_until(&self, app: &AppId) -> Option<EventTime> {
         let (settings, sources) = (self.histogram_settings()?, self.sources.as_ref()?);
         let own = settings.sources_of(app.as_str(), Minute::at(self.conditions().now()));
-        own.filter_map(|source| sources.read_until(source)).min()
+        let until = |source| if sources.is_importing(source) { Some(EventTime(0)) } else { sources.read_until(source) };
+        own.filter_map(until).min()
     }
 
     /// Returns [`Query::app_read_until`] of each app whose source has reported how far it is.
@@ -68,6 +72,12 @@ impl Query {
         let mark_all = |rollups: &mut [(usize, Rollup)], periods: &[&HistogramPeriod]| {
             for (place, rollup) in rollups {
                 self.mark(rollup, periods.iter().copied(), &selection.periods.0[*place]);
+                // The store has selected the outcome before the rollup had a mark.
+                if let Some(kind) =
+                    selection.outcome.filter(|_| rollup.buckets().is_some_and(BucketBounds::mixes_outcomes))
+                {
+                    *rollup = rollup.only(kind).unwrap_or_default();
+                }
             }
         };
         mark_all(&mut page.totals, &selected);

@@ -59,6 +59,10 @@ impl hourmark_query::Sources for SourceLags {
         self.0.read_until(source)
     }
 
+    fn is_importing(&self, source: SourceId) -> bool {
+        self.0.is_importing(source)
+    }
+
     async fn unread_histories(&self) -> BTreeMap<SourceId, Range<Minute>> {
         self.0.unread_histories().await
     }

@@ -74,6 +74,10 @@ impl Reader<'_> {
 
         finding.recovering_since = recovery.filter(|_| end.is_none()).map(|minute| Minute(minute).max(finding.start));
 
+        // The unread minutes would look like a silence, and make the incident worse.
+        if end.is_none() && self.awaits_source(finding) {
+            return Ok(None);
+        }
         // An expired incident has nothing to measure, and a withdrawn incident was a false alarm.
         if end.is_none_or(|(_, ending)| ending == Ending::Recovered) {
             self.refresh(finding, history).await?;

@@ -124,11 +124,19 @@ impl<'a> Reader<'a> {
         if !matches!(finding.criterion, Criterion::Traffic { .. }) {
             return false;
         }
-        let lag_ms = self.source.read_until(&finding.app).map_or(0, |until| self.now.0.0.saturating_sub(until.0));
-        let delay_minutes = EXPORT_DELAY_MINUTES + lag_ms as f64 / MS_PER_MINUTE as f64;
+        let delay_minutes = EXPORT_DELAY_MINUTES + self.lag_ms(finding) as f64 / MS_PER_MINUTE as f64;
         // The last event of a rare app can be long before the time at which its source got stuck.
-        (lag_ms > PrometheusSource::LAG_MS_MAX || self.now.since(finding.start.0) < delay_minutes)
+        (self.awaits_source(finding) || self.now.since(finding.start.0) < delay_minutes)
             && self.source.has_histograms(&finding.app, finding.start..Minute(self.now.end()))
+    }
+
+    /// Returns whether a finding is about traffic, of which nothing is known because the app's source lags.
+    pub fn awaits_source(&self, finding: &Finding) -> bool {
+        matches!(finding.criterion, Criterion::Traffic { .. }) && self.lag_ms(finding) > PrometheusSource::LAG_MS_MAX
+    }
+
+    fn lag_ms(&self, finding: &Finding) -> u64 {
+        self.source.read_until(&finding.app).map_or(0, |until| self.now.0.0.saturating_sub(until.0))
     }
 
     /// Returns who has called whom since the earliest start of a new problem.

@@ -240,3 +240,16 @@ fn a_source_that_is_stuck_opens_nothing_and_one_that_reads_on_shows_a_silence() 
         assert_eq!(fleet.pages(), pages);
     }
 }
+
+#[test]
+fn a_source_that_gets_stuck_leaves_the_numbers_of_missing_traffic_as_they_are() {
+    let mut fleet = Fleet::new(7);
+    fleet.memory.has_histograms = true;
+    fleet.run(600, 1..10);
+    let reading = |fleet: &Fleet| Vec::from_iter(fleet.known.incidents.iter().map(|incident| incident.finding.clone()));
+    let before = reading(&fleet);
+    assert_eq!(fleet.pages(), ["app-0"]);
+    fleet.memory.read_until = Some(EventTime((fleet.second - 200) * 1000));
+    fleet.run(1800, 1..10);
+    assert_eq!(reading(&fleet), before);
+}

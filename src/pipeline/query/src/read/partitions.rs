@@ -82,6 +82,9 @@ pub trait Sources: Send + Sync + 'static {
     /// The time before which a source is known to have committed all its live requests; `None` if the source does not exist.
     fn read_until(&self, source: SourceId) -> Option<EventTime>;
 
+    /// Whether a source was still importing its history when it was last asked.
+    fn is_importing(&self, source: SourceId) -> bool;
+
     /// The history that each importing source has not read yet.
     async fn unread_histories(&self) -> BTreeMap<SourceId, Range<Minute>>;
 }

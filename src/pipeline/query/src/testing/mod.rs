@@ -342,6 +342,10 @@ impl hourmark_query::Sources for Fake {
         Some(self.sources.get(source.0 as usize)?.1)
     }
 
+    fn is_importing(&self, _: SourceId) -> bool {
+        !self.unread_history.is_empty()
+    }
+
     async fn unread_histories(&self) -> BTreeMap<SourceId, std::ops::Range<Minute>> {
         let importing = (0..).zip(&self.sources).filter(|_| !self.unread_history.is_empty());
         importing.map(|(id, _)| (SourceId(id), self.unread_history.clone())).collect()
