@@ -60,7 +60,7 @@ StatefulSet, the claims also cover a reinstallation, and a removed node's volume
 {{- $remedy := "set adminKeySecret and tls.secret or tls.certManager, or set settings.insecure=true for a network that you trust" }}
 {{- /* Even an empty list has fields, so the lookup is empty only if Helm renders without a connection. */}}
 {{- if and (or $createsKey $createsTls) (not $services) }}
-  {{- fail (print "without access to Kubernetes, as in `helm template`, each run would replace the key and the certificates: " $remedy) }}
+  {{- fail (print "without access to Kubernetes, as in `helm template`, each run would replace the key and the certificates. For a dry run, use --dry-run=server. Otherwise, " $remedy) }}
 {{- end }}
 
 {{- /*
