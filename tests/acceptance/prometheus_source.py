@@ -158,6 +158,13 @@ def summary(cluster: Cluster, case: Case) -> dict:
     return cluster.ask(f"/v1/summary?{case.selection}&from=-5h&q=0.5,0.99")[1]
 
 
+def shows_lag(text: str) -> bool:
+    """A warning names the source. A result always says how far it is complete, which may be a minute less than the source has read."""
+    times = re.findall(r"source has read the requests only until (\S+Z)", text)
+    is_outdated = any(time.time() - datetime.datetime.fromisoformat(until).timestamp() > 240 for until in times)
+    return is_outdated or bool(re.search(f"warning.*{SOURCE}.*behind", text, re.IGNORECASE))
+
+
 def decoded(path: pathlib.Path) -> bytes:
     """Returns a file of a backup in a form that can be searched. A manifest has its settings and sources in base64."""
     if path.parent.name == "chunks":
@@ -240,13 +247,18 @@ class Run:
                 if case.is_steady:
                     case.service.serve([next(case.traffic)])
 
-        cases = [*self.cases.values(), self.summary]
-        self.with_collector.start_beside(self.plain)
-        for case in cases:
-            if case is not self.with_collector:
-                case.start()
-        self.stack.callback(self.traffic_ended.set)
-        return [self.checks.start(send, case) for case in cases]
+        # The apps with a history come first. If their traffic waited for the other services, the gap would be a real incident.
+        threads = []
+        try:
+            for case in [*self.cases.values(), self.summary]:
+                if case is self.with_collector:
+                    self.with_collector.start_beside(self.plain)
+                else:
+                    case.start()
+                threads.append(self.checks.start(send, case))
+        finally:
+            self.stack.callback(self.traffic_ended.set)
+        return threads
 
     def start_round(self, number: int) -> list[threading.Thread]:
         say(f"{time.strftime('%X')} round {number + 1}")
@@ -331,7 +343,7 @@ class Run:
     def warned_commands(self) -> list[str]:
         commands = {"source list": ["source", "list"], "status": ["status"], "query": ["query", "steady"], "top": ["top"]}
         texts = {name: output(self.plain, *arguments, "-o", "table")[1] for name, arguments in commands.items()}
-        return [name for name, text in texts.items() if re.search(f"warning.*{SOURCE}.*behind", text, re.IGNORECASE)]
+        return [name for name, text in texts.items() if shows_lag(text)]
 
     def interrupt_prometheus(self) -> None:
         say(f"{time.strftime('%X')} stopping Prometheus")
