@@ -201,6 +201,11 @@ pub const EXCEPTIONS: &[Exception] = &[
         "after an erasure of an app, the links to it and from it may be missing",
         Guarantee("details-that-can-be-lost"),
     ),
+    running(
+        "points_forgotten",
+        "after a sleep of more than a day, several sources of an app may miss the scrapes from before it",
+        Guarantee("exactly-once"),
+    ),
     running("sequence_forgotten", "a full table of producers rejects an old retry", Guarantee("exactly-once")),
     running(
         "copy_too_recent",

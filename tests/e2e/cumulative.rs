@@ -54,7 +54,8 @@ impl Service {
     }
 
     fn summary(&self, node: &Node) -> Value {
-        node.query(&format!("/v1/summary?app_id={}&from=-3h&to={}", self.app, self.start_s + 7200))
+        let to = jiff::Timestamp::from_second(self.start_s as i64 + 7200).unwrap();
+        node.query(&format!("/v1/summary?app_id={}&from=-3h&to={to}", self.app))
     }
 
     fn counts(&self, node: &Node) -> [u64; 2] {

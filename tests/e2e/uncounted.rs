@@ -5,8 +5,9 @@ use crate::support::{Node, eventually, hourmark, request, single, three_with};
 use serde_json::{Value, json};
 use std::time::UNIX_EPOCH;
 
-const DELTA: u8 = 1;
-const CUMULATIVE: u8 = 2;
+const KNOWN_UNIT: &str = "ms";
+const UNKNOWN_UNIT: &str = "ticks";
+const ADVICE: &str = "use s, ms, us or ns";
 
 /// 2023-11-14T10:00Z, in minutes since 1970.
 const LONG_AGO: u64 = 28_332_600;
@@ -17,7 +18,7 @@ fn recently() -> u64 {
 }
 
 /// Returns a resource with one point of ten requests.
-fn resource(app: &str, instance: &str, temporality: u8, minute: u64) -> Value {
+fn resource(app: &str, instance: &str, unit: &str, minute: u64) -> Value {
     let text = |key: &str, value: &str| json!({"key": key, "value": {"stringValue": value}});
     let [start_ns, end_ns] = [minute, minute + 1].map(|minute| (minute * 60_000_000_000).to_string());
     let point = json!({
@@ -25,10 +26,10 @@ fn resource(app: &str, instance: &str, temporality: u8, minute: u64) -> Value {
         "count": 10, "sum": 150, "explicitBounds": [10, 25], "bucketCounts": [0, 10, 0],
         "attributes": [text("http.response.status_code", "200")],
     });
-    let histogram = json!({"aggregationTemporality": temporality, "dataPoints": [point]});
+    let histogram = json!({"aggregationTemporality": 1, "dataPoints": [point]});
     json!({
         "resource": {"attributes": [text("service.name", app), text("service.instance.id", instance)]},
-        "scopeMetrics": [{"metrics": [{"name": "http.server.duration", "unit": "ms", "histogram": histogram}]}],
+        "scopeMetrics": [{"metrics": [{"name": "http.server.duration", "unit": unit, "histogram": histogram}]}],
     })
 }
 
@@ -62,10 +63,10 @@ fn rejected(node: &Node, app: &str) -> Value {
 fn commands_name_the_services_whose_histograms_are_not_counted_on_any_node() {
     let cluster = three_with(&[]);
     let nodes = &cluster.nodes;
-    export(&nodes[0], &[resource("mail", "mail-1", CUMULATIVE, LONG_AGO)]);
+    export(&nodes[0], &[resource("mail", "mail-1", UNKNOWN_UNIT, LONG_AGO)]);
     for line in ["top", "status", "query mail"] {
         let printed = prints(&nodes[1], line, r#""mail" sends request histograms that are not counted"#);
-        assert!(printed.contains("TEMPORALITY_PREFERENCE=delta") && printed.contains("otlp histograms"), "{printed}");
+        assert!(printed.contains(ADVICE) && printed.contains("otlp histograms"), "{printed}");
     }
 }
 
@@ -77,12 +78,12 @@ fn every_node_names_the_rejected_replica_also_after_a_restart() {
     let minute = recently();
     // The second node gets retries. In the second export, no point counts.
     for node in &cluster.nodes[..2] {
-        export(node, &[resource("shop", "pod-1", DELTA, minute), resource("shop", "pod-2", CUMULATIVE, minute)]);
+        export(node, &[resource("shop", "pod-1", KNOWN_UNIT, minute), resource("shop", "pod-2", UNKNOWN_UNIT, minute)]);
         export(
             node,
-            &[resource("silent", "pod-3", CUMULATIVE, minute), resource("stale", "pod-4", CUMULATIVE, LONG_AGO)],
+            &[resource("silent", "pod-3", UNKNOWN_UNIT, minute), resource("stale", "pod-4", UNKNOWN_UNIT, LONG_AGO)],
         );
-        export(node, &[resource("search", "pod-5", DELTA, minute)]);
+        export(node, &[resource("search", "pod-5", KNOWN_UNIT, minute)]);
     }
     for node in &mut cluster.nodes[..2] {
         node.signal("TERM");
@@ -95,7 +96,7 @@ fn every_node_names_the_rejected_replica_also_after_a_restart() {
         assert_eq!(counted_and_lost(node, "search"), [Some(10), None]);
         assert_eq!([&rejected(node, "shop")["instance"], &rejected(node, "silent")["instance"]], ["pod-2", "pod-3"]);
         let printed = prints(node, "status", r#""shop" are too low: requests from the instance "pod-2""#);
-        assert!(printed.contains("TEMPORALITY_PREFERENCE=delta") && !printed.contains("pod-4"), "{printed}");
+        assert!(printed.contains(ADVICE) && !printed.contains("pod-4"), "{printed}");
     }
     let node = &cluster.nodes[2];
     assert_eq!(node.query("/v1/top?app_id=stale&from=2023-11-14T10&to=2023-11-14T11")["coverage"]["lost"], 10);
@@ -116,11 +117,8 @@ fn an_assistant_is_told_of_the_rejected_points_of_the_apps_that_it_asks_about() 
     let node = &cluster.nodes[0];
     node.wait_for_breakdowns();
     node.run(0, "otlp histograms --app s* --from 2023-11-14");
-    let senders = [("shop", DELTA), ("search", DELTA), ("shop", CUMULATIVE), ("silent", CUMULATIVE)];
-    export(
-        node,
-        &senders.map(|(app, temporality)| resource(app, &format!("pod-{temporality}"), temporality, LONG_AGO)),
-    );
+    let senders = [("shop", KNOWN_UNIT), ("search", KNOWN_UNIT), ("shop", UNKNOWN_UNIT), ("silent", UNKNOWN_UNIT)];
+    export(node, &senders.map(|(app, unit)| resource(app, &format!("pod-{unit}"), unit, LONG_AGO)));
     let ask = |key: &str, tool: &str, mut arguments: Value| {
         arguments["from"] = json!("2023-11-14");
         arguments["to"] = json!("2023-11-15");
@@ -150,7 +148,7 @@ fn points_from_a_clock_that_is_ahead_are_lost_at_the_present() {
     let node = &cluster.nodes[0];
     node.wait_for_breakdowns();
     node.run(0, "otlp histograms --app s* --from 2023-11-14");
-    export(node, &[resource("shop", "pod-2", DELTA, recently() + 1_000_000)]);
+    export(node, &[resource("shop", "pod-2", KNOWN_UNIT, recently() + 1_000_000)]);
     assert_eq!(counted_and_lost(node, "shop")[1], Some(10));
     let printed = prints(node, "status --check -o json", r#"instance "pod-2""#);
     assert!(printed.contains("synchronize the clocks"), "{printed}");
@@ -193,7 +191,8 @@ fn points_without_a_status_stay_unknown_beside_failures() {
     let node = &cluster.nodes[0];
     node.wait_for_breakdowns();
     node.run(0, "otlp histograms --app shop --from 2023-11-14");
-    let changed = |old, new| resource("shop", "pod-1", DELTA, LONG_AGO).to_string().replace(old, new).parse().unwrap();
+    let changed =
+        |old, new| resource("shop", "pod-1", KNOWN_UNIT, LONG_AGO).to_string().replace(old, new).parse().unwrap();
     export(node, &[changed("http.response.status_code", "other"), changed(r#""200""#, r#""500""#)]);
     let day = "from=2023-11-14&to=2023-11-15";
     for numbers in [

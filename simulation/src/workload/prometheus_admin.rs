@@ -7,11 +7,12 @@
 use super::actor::Actor;
 use super::managed_source::ManagedSource;
 use crate::answer::{hour_of_text, hour_text};
-use crate::coverage;
 use crate::invariants::Violation;
+use crate::kernel::time;
 use crate::oracle::{SCRAPED_PREFIX, hour_of};
 use crate::prometheus::{self, ERASED_APP, Regions, Site, Totals, add};
 use crate::schedule::pick;
+use crate::{coverage, exceptions};
 use rand::RngExt;
 use serde_json::{Value, json};
 use std::cell::RefCell;
@@ -176,6 +177,10 @@ impl Admin {
         let detail = match (counted, top["coverage"]["lost"].as_u64().unwrap_or(0)) {
             (None, _) => format!("the counts of {top} are not exact"),
             (Some(counted), 0) if is_within(&read, &counted) && is_within(&counted, &served) => return Ok(counted),
+            (Some(counted), _) if is_within(&counted, &served) && self.may_miss_scrapes() => {
+                exceptions::applied("points_forgotten");
+                return Ok(counted);
+            }
             (Some(counted), lost) => format!(
                 "the requests and errors are {counted:?} and {lost} are lost, but the sources have read {read:?} of the served {served:?}"
             ),
@@ -192,8 +197,13 @@ impl Admin {
         };
         // If a node whose clock is ahead has added a source, its history ends in the future, so it never reports that it has read all.
         let may_still_import = self.actor.shared.plan.clock_error_ms() > 0;
-        self.certain(counted) == self.certain(self.served())
+        (self.certain(counted) == self.certain(self.served()) || self.may_miss_scrapes())
             && (may_still_import || self.sources.iter().all(has_read_all))
+    }
+
+    /// Returns whether the table of points may have forgotten which of several sources has counted a scrape.
+    fn may_miss_scrapes(&self) -> bool {
+        self.sources.len() > 1 && time::slept() > Duration::from_hours(24)
     }
 
     /// Returns what the furthest source of each region has read, and what has not been erased.

@@ -7,7 +7,7 @@ use crate::memory::Reservation;
 use crate::periods::RANGE_MS_MAX;
 use crate::response::Series;
 use crate::scrapes::{Target, Targets, UP};
-use hourmark_model::domain::MS_PER_MINUTE;
+use hourmark_model::domain::{MS_PER_MINUTE, Minute};
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
@@ -59,8 +59,8 @@ pub struct Pages<'a> {
 pub enum Fetched {
     /// The series of some instances, and the memory for counting them.
     Page(Vec<Series>, Reservation),
-    /// These targets of an instance have more series than can be read.
-    Skipped(Vec<Labels>),
+    /// These targets of an instance have more series than can be read. Each comes with the minutes of its scrapes.
+    Skipped(Vec<(Labels, Range<Minute>)>),
     /// The range is too long, and the size has shrunk.
     TooLong,
     /// The range is complete.
@@ -110,7 +110,8 @@ impl<'a> Pages<'a> {
                 };
             }
             if size.skipped.contains_key(next) {
-                let targets = self.targets.by_instance[next].keys().cloned().collect();
+                let targets = self.targets.by_instance[next].iter().filter(|(_, target)| target.is_up());
+                let targets = targets.map(|(labels, target)| (labels.clone(), target.minutes())).collect();
                 self.rest.pop();
                 return Ok(Fetched::Skipped(targets));
             }

@@ -6,7 +6,7 @@ use crate::labels::{APP, Labels, is_plain};
 use crate::pages::INSTANCES_MAX;
 use crate::periods::{self, Host};
 use crate::position::{offset_at, time_of};
-use crate::samples::{LOOK_BACK_MS, Naming};
+use crate::samples::Naming;
 use crate::scrapes::{START_TIME, Target, Targets, UP, assemble};
 use crate::streams::as_point;
 use crate::twins::{self, OVERLAP_MS};
@@ -14,8 +14,8 @@ use hourmark_admin_api::{PrometheusApp, left_out_warning};
 use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};
 use hourmark_model::format::PrometheusSource;
 use hourmark_otlp::Rules;
-use hourmark_otlp::histograms::{Kind, unit_ns};
-use std::collections::{BTreeMap, BTreeSet};
+use hourmark_otlp::histograms::{Flaw, Kind, LOOK_BACK_MS, unit_ns};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
@@ -96,7 +96,9 @@ pub async fn preview(
     let mut repeating = BTreeSet::new();
     let mut has_app_label = false;
     let mut sampled = 0;
-    for page in Vec::from_iter(services.iter().take(SAMPLED_MAX)).chunks(INSTANCES_MAX / 5) {
+    let wanted = Vec::from_iter(services.iter().take(SAMPLED_MAX));
+    let mut pages = VecDeque::from_iter(wanted.chunks(INSTANCES_MAX / 5));
+    while let Some(page) = pages.pop_front() {
         let newest = || page.iter().map(|(_, service)| service.targets[0]);
         let with_twins =
             Vec::from_iter(newest().flat_map(|(target, _)| targets.by_instance[target.get("instance")].keys()));
@@ -104,8 +106,15 @@ pub async fn preview(
         let times_ms = times_ms().min().unwrap_or(0).saturating_sub(OVERLAP_MS)..times_ms().max().unwrap_or(0) + 1;
         let (series, _memory) = match timeout_at(deadline, api.scrape_samples(&with_twins, &times_ms, false)).await {
             Err(_) => break,
-            // The reader would divide such a query.
-            Ok(Err(Error::TooLarge(_))) => continue,
+            Ok(Err(Error::TooLarge(_))) => {
+                match page {
+                    [((_, app), _)] => {
+                        preview.warnings.push(format!("{app:?} may be skipped, because {}", Flaw::TooManySeries))
+                    }
+                    _ => pages.extend(page.chunks(1)),
+                }
+                continue;
+            }
             Ok(series) => series?,
         };
         sampled += page.len();

@@ -12,7 +12,7 @@ use crate::position::{HISTORY, LIVE, bookmark_of, offset_at, time_of};
 use crate::preview::{explain_repeated, usable_jobs};
 use crate::progress::Progress;
 use crate::response::Series;
-use crate::samples::{self, LOOK_BACK_MS, Naming, Page};
+use crate::samples::{self, Naming, Page};
 use crate::scrapes::assemble;
 use crate::twins::{self, OVERLAP_MS};
 use cluster_base::environment::{Backoff, lock};
@@ -21,7 +21,7 @@ use futures::{FutureExt as _, TryFutureExt as _};
 use hourmark_ingest::Confirmation;
 use hourmark_model::domain::{EventTime, MS_PER_HOUR, Minute};
 use hourmark_model::format::{PrometheusSource, RecordOrigin};
-use hourmark_otlp::histograms::{Counting, Flaw, Skipped};
+use hourmark_otlp::histograms::{Counting, Flaw, LOOK_BACK_MS, Skipped};
 use hourmark_otlp::{Losses, Rules, Unreported};
 use hourmark_pull::{Crashed, Cursor, Health, Offsets, Parts, RangeWriter, Retries, StoredOffsets};
 use std::collections::BTreeSet;
@@ -72,6 +72,8 @@ struct Track {
     size: Mutex<Size>,
     /// Since when it has worked on its next page; `None` during a pause.
     busy_since: Mutex<Option<Instant>>,
+    /// When it has last loaded its offsets, or has counted a page.
+    counted: Mutex<Minute>,
 }
 
 impl Reader {
@@ -86,7 +88,14 @@ impl Reader {
     ) -> Reader {
         let track = |number, end| {
             let retries = Retries::new(name, &writer.environment, Backoff::new(RETRY_WAIT_MIN, POLL_INTERVAL));
-            Track { number, end, retries, size: Mutex::default(), busy_since: Mutex::default() }
+            Track {
+                number,
+                end,
+                retries,
+                size: Mutex::default(),
+                busy_since: Mutex::default(),
+                counted: Mutex::new(Minute(0)),
+            }
         };
         Reader {
             name: name.to_owned(),
@@ -155,6 +164,7 @@ impl Reader {
         offsets.raise_start(bookmark_of(track.number), offsets.wanted(track.number).start);
         let (source, slots) = (self.definition.clone(), self.writer.log.slots());
         let loaded = Arc::new(samples::Track { source, number: track.number, offsets: offsets.clone(), slots });
+        *lock(&track.counted) = Minute::at(self.now());
         let mut complete = EventTime(0);
         let mut overlap_ms = LOOK_BACK_MS;
         let mut advised: Option<Instant> = None;
@@ -241,7 +251,7 @@ impl Reader {
             let mut pages = Pages::list(&self.api, times_before(end), &mut size).await?;
             loop {
                 match pages.next(&mut size, time_of(end).0 - start_ms).await? {
-                    Fetched::Page(series, _memory) => self.count(series, loaded).await?,
+                    Fetched::Page(series, _memory) => self.count(series, track, loaded).await?,
                     Fetched::Skipped(targets) => self.lose(&targets, &minutes).await?,
                     Fetched::TooLong => return Ok(None),
                     Fetched::End => return Ok(Some(end)),
@@ -256,7 +266,7 @@ impl Reader {
     }
 
     /// Counts the scrapes of a page.
-    async fn count(&self, series: Vec<Series>, loaded: &Arc<samples::Track>) -> Result<(), Error> {
+    async fn count(&self, series: Vec<Series>, track: &Track, loaded: &Arc<samples::Track>) -> Result<(), Error> {
         let intake = &self.writer.intake;
         let permit = intake.admit().map_err(hourmark_ingest::Error::from)?;
         let naming = self.naming();
@@ -269,6 +279,12 @@ impl Reader {
         self.claim(samples::apps_of(&parts)).await?;
 
         let (naming, loaded, now) = (self.naming(), loaded.clone(), Minute::at(self.now()));
+        // The scrapes that it has counted before must only give points again, and the offsets that it has loaded decide that.
+        if std::mem::replace(&mut *lock(&track.counted), now) < periods::remembered_from(now) {
+            return Err(Error::Cluster(
+                "it has counted nothing for a day, and starts over from its position".to_owned(),
+            ));
+        }
         let rules = naming.rules.clone();
         let (page, addresses) = self.api.compute(move || Page::new(parts, naming, &loaded, now)).await;
         let mut counting =
@@ -289,9 +305,11 @@ impl Reader {
     }
 
     /// Stores a loss in each minute of some targets that cannot be read. Nobody knows its size, so it is one request.
-    async fn lose(&self, targets: &[Labels], minutes: &Range<Minute>) -> Result<(), Error> {
+    async fn lose(&self, targets: &[(Labels, Range<Minute>)], range: &Range<Minute>) -> Result<(), Error> {
         let naming = self.naming();
-        for instance in targets.iter().filter_map(|target| naming.instance(target, &Labels::default())).map(Arc::new) {
+        for (target, scraped) in targets {
+            let Some(instance) = naming.instance(target, &Labels::default()).map(Arc::new) else { continue };
+            let minutes = range.start.max(scraped.start)..range.end.min(scraped.end);
             self.claim([instance.app.clone()].into()).await?;
             let settings = self.host.rules().cluster;
             let is_own =

@@ -6,17 +6,14 @@ use crate::position::{HISTORY, LIVE, bookmark_of, offset_at, offset_of, time_of}
 use crate::scrapes::Scrape;
 use crate::streams::as_point;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute, PeriodSource, slot_of};
+use hourmark_model::domain::{EventTime, Minute, PeriodSource, slot_of};
 use hourmark_model::format::{Address, PrometheusSource};
-use hourmark_otlp::histograms::{Role, Sample, Samples, Subtraction, scraped_instance};
+use hourmark_otlp::histograms::{LOOK_BACK_MS, Role, Sample, Samples, Subtraction, scraped_instance};
 use hourmark_otlp::{Instance, Rules};
 use hourmark_pull::Offsets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-
-/// The scrapes of this long before the first one that counts give it something to subtract from.
-pub const LOOK_BACK_MS: u64 = 6 * MS_PER_MINUTE;
 
 /// What decides the app of a series.
 #[derive(Clone)]
@@ -53,6 +50,8 @@ pub struct Page {
 struct Window {
     /// The offsets that the track does not count, because they precede it or have counted without leaving points.
     foreign: Vec<Range<u64>>,
+    /// The offsets that other sources have counted, and whose points may have been forgotten since this one was added.
+    doubted: Vec<Range<u64>>,
     /// The offset before which the track has counted so long ago that the points may be gone.
     forgotten_before: u64,
     /// The time from which the source no longer counts the app.
@@ -113,6 +112,7 @@ impl Page {
                 let role = match counts {
                     false => Role::Seed,
                     true if scrape.copy_of.is_some() => Role::CountedElsewhere,
+                    true if window.is_doubted(scrape.time_ms) => Role::Doubted,
                     true => Role::Scraped,
                 };
                 let readings = places.iter().map(|place| scrape.reading(*place)).collect();
@@ -151,12 +151,15 @@ impl Track {
         let own = periods.iter().rposition(|period| period.is_of(Some(self.source.id)))?;
         let slot = slot_of(app);
         let reached = |number: i32| self.offsets.reached(number, self.slots[usize::from(slot)], slot);
-        let mut foreign = periods::counted_without_points(&periods[..=own], self.source.id, now);
+        let added = periods[own].source.as_ref().and_then(|owner| owner.points).map_or(now, |points| points.added);
+        let [mut foreign, doubted] =
+            [added, now].map(|time| periods::counted_without_points(&periods[..=own], self.source.id, time));
         foreign.push(0..reached(self.number));
         foreign.extend((self.number == HISTORY).then(|| offset_at(self.source.live_from.start())..reached(LIVE)));
         let bookmark = reached(bookmark_of(self.number));
         Some(Window {
             foreign,
+            doubted,
             forgotten_before: if time_of(bookmark) < remembered_from(now).start() { bookmark } else { 0 },
             end_ms: periods[own].to.map_or(u64::MAX, |to| to.start().0 + LOOK_BACK_MS),
             generation: PeriodSource::generation_of(periods.iter().copied())?,
@@ -165,6 +168,11 @@ impl Track {
 }
 
 impl Window {
+    fn is_doubted(&self, time_ms: u64) -> bool {
+        let offsets = offset_at(EventTime(time_ms))..offset_at(EventTime(time_ms + 1));
+        self.doubted.iter().any(|doubted| doubted.start <= offsets.start && offsets.end <= doubted.end)
+    }
+
     /// Returns whether a sample counts, and its [`Sample::from_ms`] and [`Sample::floor_ms`]; `None` if it is not even a seed.
     fn place_of(&self, offset: u64) -> Option<(bool, u64, u64)> {
         let mut next_own = offset;

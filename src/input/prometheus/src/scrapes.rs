@@ -9,8 +9,10 @@ use crate::histogram::{Histogram, Parts, Values, bucket, merge};
 use crate::labels::Labels;
 use crate::response::{Bucket, Series, as_ms};
 use crate::streams::{OfProcess, SeriesKey, as_point};
+use hourmark_model::domain::{EventTime, Minute};
 use hourmark_otlp::histograms::{Kind, Name, Reading, add_label, repeated_scopes};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 /// The endings of the names of a histogram's series.
@@ -36,6 +38,7 @@ pub struct Targets {
 pub struct Target {
     /// The time of its latest successful scrape.
     pub last_ms: u64,
+    first_ms: Option<u64>,
     starts: Values,
     /// The version in each scrape that states one, after its [rank](version_in).
     versions: BTreeMap<u64, (u8, Arc<str>)>,
@@ -69,6 +72,7 @@ impl Targets {
             let target =
                 targets.by_instance.entry(labels.get("instance").to_owned()).or_default().entry(labels).or_default();
             let successful = values.iter().filter(|(_, up)| *up == 1.0).map(|(time_ms, _)| *time_ms);
+            target.first_ms = successful.clone().chain(target.first_ms).min();
             target.last_ms = successful.fold(target.last_ms, u64::max);
         }
         for Series { labels, values, .. } in named(START_TIME) {
@@ -112,6 +116,12 @@ impl Target {
     /// Returns whether any scrape has succeeded.
     pub fn is_up(&self) -> bool {
         self.last_ms > 0
+    }
+
+    /// Returns the minutes from its first successful scrape to its last one.
+    pub fn minutes(&self) -> Range<Minute> {
+        let [first, last] = [self.first_ms.unwrap_or(0), self.last_ms].map(|ms| Minute::at(EventTime(ms)));
+        first..Minute(last.0.saturating_add(1))
     }
 
     /// Returns when its latest process began, if it says so.

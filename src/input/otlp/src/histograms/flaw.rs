@@ -88,6 +88,11 @@ pub enum Flaw {
     /// A source has had to skip their target.
     #[error("its target has too many series to be read: drop labels with many values, or leave it out with --select")]
     TooManySeries,
+    /// Their source is more than a day behind, and another one has the same app.
+    #[error(
+        "they are more than a day old, and another source of their app may have counted them; its later requests count"
+    )]
+    Forgotten,
 }
 
 impl Flaw {
@@ -113,6 +118,7 @@ impl Flaw {
             Flaw::NoRoom => "no_room",
             Flaw::BesideSpans => "beside_spans",
             Flaw::TooManySeries => "too_many_series",
+            Flaw::Forgotten => "forgotten",
         }
     }
 
@@ -138,6 +144,7 @@ impl Flaw {
             "no_room" => Flaw::NoRoom,
             "beside_spans" => Flaw::BesideSpans,
             "too_many_series" => Flaw::TooManySeries,
+            "forgotten" => Flaw::Forgotten,
             _ => return None,
         })
     }

@@ -37,7 +37,8 @@ mod values;
 
 pub use attributes::Shown;
 pub use cumulative::{
-    Counted, Counting, Kind, Name, Reading, Role, Sample, Samples, Skipped, Subtraction, YOUNG_MS, are_of_one_process,
+    Counted, Counting, Kind, LOOK_BACK_MS, Name, Reading, Role, Sample, Samples, Skipped, Subtraction, YOUNG_MS,
+    are_of_one_process,
 };
 pub use export::export;
 pub use flaw::Flaw;

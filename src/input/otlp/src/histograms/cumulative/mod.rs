@@ -28,5 +28,5 @@ mod tests;
 
 pub use counting::{Counted, Counting, Samples};
 pub use processes::are_of_one_process;
-pub use sample::{Gain, Kind, Name, Reading, Requests, Role, Sample, YOUNG_MS, total};
+pub use sample::{Gain, Kind, LOOK_BACK_MS, Name, Reading, Requests, Role, Sample, YOUNG_MS, total};
 pub use subtraction::{Origin, Skipped, Subtraction};

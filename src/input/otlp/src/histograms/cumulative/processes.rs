@@ -5,7 +5,7 @@
 //! chance, so if they contradict each other soon afterwards, each name becomes a process of its own.
 
 use super::run::{Run, Step};
-use super::sample::{INTERVAL_MS, Name, Role, Sample, UNPROVEN_MAX, YOUNG_MS};
+use super::sample::{INTERVAL_MS, LOOK_BACK_MS, Name, Role, Sample, UNPROVEN_MAX, YOUNG_MS};
 use hourmark_model::domain::{Hour, MS_PER_MINUTE};
 use hourmark_model::format::POINTS_HOURS;
 use serde::{Deserialize, Serialize};
@@ -205,7 +205,8 @@ impl Process {
         }
         let [.., earlier, run] = &mut self.runs[..=place] else { return place };
         // Something else may have counted the time before that of the reader, without leaving points.
-        let is_own_gap = run.from_ms >= sample.from_ms && earlier.to_ms >= sample.floor_ms.min(run.from_ms);
+        let is_own_gap = run.from_ms >= sample.from_ms.min(sample.floor_ms + LOOK_BACK_MS)
+            && earlier.to_ms >= sample.floor_ms.min(run.from_ms);
         if !is_own_gap || !earlier.reach(run, sample, step) {
             return place;
         }

@@ -116,6 +116,10 @@ impl Run {
 
     /// Counts the requests up to the first points of the next run. `sample` gives them their buckets. Returns whether none is left.
     pub fn reach(&mut self, next: &Run, sample: &Sample, step: &mut Step) -> bool {
+        // The seed itself can be lower than the points, and then shows a restart or a loss.
+        if sample.time_ms == next.from_ms {
+            self.advance(next.without_own_requests(sample).as_ref().unwrap_or(sample), step);
+        }
         let first_of = |(place, reading): (usize, &Reading)| {
             let counts = reading.counts.shaped_like_this(&next.streams.get(&reading.key())?.first.as_ref()?.1);
             Some((place, Reading { counts, ..*reading }))

@@ -13,6 +13,9 @@ pub const YOUNG_MS: u64 = 5 * MS_PER_MINUTE;
 /// So many requests of a sample count without proof that they are new. The first error of a route depends on that.
 pub const UNPROVEN_MAX: u64 = 100;
 
+/// The scrapes of this long before the first one that counts give it something to subtract from.
+pub const LOOK_BACK_MS: u64 = 6 * MS_PER_MINUTE;
+
 /// The default interval of SDKs and of Prometheus. It stands in for the time since a previous sample that is unknown.
 pub const INTERVAL_MS: u64 = MS_PER_MINUTE;
 
@@ -25,9 +28,10 @@ pub struct Sample {
     pub name: Name,
     /// When it was taken.
     pub time_ms: u64,
-    /// From when its reader counts samples.
+    /// From when its reader counts samples. That is later than usual if the points of its earlier samples may be forgotten.
     pub from_ms: u64,
-    /// Earlier points are not subtracted from it, because another reader may count the time since then.
+    /// Earlier points are not subtracted from it, because another reader may count the time since then. For a source, it is
+    /// [`LOOK_BACK_MS`] before the time that is its own.
     pub floor_ms: u64,
     /// What to do with it.
     pub role: Role,
@@ -51,6 +55,8 @@ pub enum Role {
     Pushed,
     /// A source has read it, and it counts. An import of history can bring earlier samples later.
     Scraped,
+    /// Like `Scraped`, but another source may have counted it so long ago that its points are forgotten. What it adds is stored as lost.
+    Doubted,
     /// It precedes what a source reads, and only gives the first point to subtract from.
     Seed,
     /// Its requests count for another app, so it only moves the points.
