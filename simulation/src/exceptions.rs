@@ -203,8 +203,13 @@ pub const EXCEPTIONS: &[Exception] = &[
     ),
     running(
         "points_forgotten",
-        "after a sleep of more than a day, several sources of an app may miss the scrapes from before it",
+        "after a sleep of more than a day, sources may store requests as lost, and several may miss the scrapes from before it",
         Guarantee("exactly-once"),
+    ),
+    running(
+        "unscraped_at_start",
+        "a source that is added just after a sleep may store requests as lost that its history then counts",
+        Guarantee("lost-requests"),
     ),
     running("sequence_forgotten", "a full table of producers rejects an old retry", Guarantee("exactly-once")),
     running(

@@ -2,7 +2,7 @@
 //! be in flight. It also either removes sources and adds them again, or erases one of their apps.
 //!
 //! At all times, an app's requests and errors must include the scrapes that a source has reported as read, and must not exceed those that
-//! have happened. Both bounds meet once the sources have passed the last request. No request may be recorded as lost.
+//! have happened. Both bounds meet once the sources have passed the last request. Only after a sleep may requests be recorded as lost.
 
 use super::actor::Actor;
 use super::managed_source::ManagedSource;
@@ -177,8 +177,16 @@ impl Admin {
         let detail = match (counted, top["coverage"]["lost"].as_u64().unwrap_or(0)) {
             (None, _) => format!("the counts of {top} are not exact"),
             (Some(counted), 0) if is_within(&read, &counted) && is_within(&counted, &served) => return Ok(counted),
-            (Some(counted), _) if is_within(&counted, &served) && self.may_miss_scrapes() => {
+            (Some(counted), lost)
+                if is_within(&counted, &served) && has_forgotten_points() && (lost > 0 || self.sources.len() > 1) =>
+            {
                 exceptions::applied("points_forgotten");
+                return Ok(counted);
+            }
+            (Some(counted), _)
+                if is_within(&read, &counted) && is_within(&counted, &served) && !time::slept().is_zero() =>
+            {
+                exceptions::applied("unscraped_at_start");
                 return Ok(counted);
             }
             (Some(counted), lost) => format!(
@@ -197,13 +205,8 @@ impl Admin {
         };
         // If a node whose clock is ahead has added a source, its history ends in the future, so it never reports that it has read all.
         let may_still_import = self.actor.shared.plan.clock_error_ms() > 0;
-        (self.certain(counted) == self.certain(self.served()) || self.may_miss_scrapes())
+        (self.certain(counted) == self.certain(self.served()) || has_forgotten_points())
             && (may_still_import || self.sources.iter().all(has_read_all))
-    }
-
-    /// Returns whether the table of points may have forgotten which of several sources has counted a scrape.
-    fn may_miss_scrapes(&self) -> bool {
-        self.sources.len() > 1 && time::slept() > Duration::from_hours(24)
     }
 
     /// Returns what the furthest source of each region has read, and what has not been erased.
@@ -237,6 +240,11 @@ impl Admin {
         totals.retain(|app, _| self.erasure != Erasure::Unknown || app != ERASED_APP);
         totals
     }
+}
+
+/// Returns whether the sleeps so far are longer than the table of points remembers.
+fn has_forgotten_points() -> bool {
+    time::slept() > Duration::from_hours(24)
 }
 
 fn rows(top: &Value) -> impl Iterator<Item = &Value> {

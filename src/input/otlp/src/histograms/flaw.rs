@@ -88,10 +88,8 @@ pub enum Flaw {
     /// A source has had to skip their target.
     #[error("its target has too many series to be read: drop labels with many values, or leave it out with --select")]
     TooManySeries,
-    /// Their source is more than a day behind, and another one has the same app.
-    #[error(
-        "they are more than a day old, and another source of their app may have counted them; its later requests count"
-    )]
+    /// Their source is so far behind that the points are forgotten.
+    #[error("their source is more than a day behind, so they may have counted before; its later requests count")]
     Forgotten,
 }
 

@@ -5,7 +5,7 @@
 //! chance, so if they contradict each other soon afterwards, each name becomes a process of its own.
 
 use super::run::{Run, Step};
-use super::sample::{INTERVAL_MS, LOOK_BACK_MS, Name, Role, Sample, UNPROVEN_MAX, YOUNG_MS};
+use super::sample::{Gain, INTERVAL_MS, Name, Role, Sample, UNPROVEN_MAX, YOUNG_MS};
 use hourmark_model::domain::{Hour, MS_PER_MINUTE};
 use hourmark_model::format::POINTS_HOURS;
 use serde::{Deserialize, Serialize};
@@ -178,10 +178,23 @@ impl Process {
             (Role::Seed, Some(run)) if run.from_ms == run.to_ms && run.to_ms >= sample.floor_ms => {
                 run.begin_at(sample, step)
             }
+            // A stream that the seed lacks must not pass for a new one.
+            (Role::Seed, Some(run)) if run.to_ms >= sample.floor_ms => {
+                let mut next = run.clone();
+                next.begin_at(sample, step);
+                self.runs.insert(before, next);
+            }
             (Role::Pushed, Some(run)) => run.advance(sample, step),
             (Role::Scraped | Role::CountedElsewhere, Some(run)) if run.to_ms >= sample.floor_ms => {
                 let place = self.close_gap(before - 1, sample, step);
-                self.runs[place].advance(sample, step);
+                let (run, earlier_gains) = (&mut self.runs[place], step.gains.len());
+                run.advance(sample, step);
+                // A seed in the reader's own time stands for forgotten points, which another replica's scrape may have made higher.
+                if run.is_seeded && (sample.own_from_ms()..sample.from_ms).contains(&run.from_ms) {
+                    let first =
+                        step.gains[earlier_gains..].iter_mut().filter(|gain| gain.times_ms.start <= run.from_ms);
+                    first.for_each(Gain::doubt);
+                }
             }
             _ => self.runs.insert(before, first_run(sample, before == 0, step)),
         }
@@ -205,8 +218,7 @@ impl Process {
         }
         let [.., earlier, run] = &mut self.runs[..=place] else { return place };
         // Something else may have counted the time before that of the reader, without leaving points.
-        let is_own_gap = run.from_ms >= sample.from_ms.min(sample.floor_ms + LOOK_BACK_MS)
-            && earlier.to_ms >= sample.floor_ms.min(run.from_ms);
+        let is_own_gap = run.from_ms >= sample.own_from_ms() && earlier.to_ms >= sample.floor_ms.min(run.from_ms);
         if !is_own_gap || !earlier.reach(run, sample, step) {
             return place;
         }

@@ -127,6 +127,11 @@ impl Sample {
         total(self.readings.iter().map(|reading| reading.counts.total()))
     }
 
+    /// Returns from when its reader counts samples, or has counted them.
+    pub fn own_from_ms(&self) -> u64 {
+        self.from_ms.min(self.floor_ms + LOOK_BACK_MS)
+    }
+
     /// Returns when the counting of a reading began, if that is known.
     pub fn start_of(&self, reading: &Reading) -> Option<u64> {
         reading.start_ms.or(self.name.start_ms)
@@ -151,6 +156,13 @@ impl Gain {
     pub fn minutes(&self) -> Range<Minute> {
         let [first, last] = [self.times_ms.start, self.times_ms.end].map(|ms| Minute::at(EventTime(ms)));
         first..Minute(last.0.saturating_add(1))
+    }
+
+    /// Makes its requests lost, because they may have counted from points that are forgotten.
+    pub fn doubt(&mut self) {
+        if let Requests::New(counts, _) = &self.requests {
+            self.requests = Requests::Lost(total(counts.iter().copied()), Flaw::Forgotten);
+        }
     }
 
     /// Leaves out the share of a loss that is before a time.

@@ -113,11 +113,9 @@ impl<'r> Subtraction<'r> {
     /// Subtracts from a sample whose address it [takes](Subtraction::takes), and returns the gains that must be [kept](Subtraction::keep).
     pub(in crate::histograms) fn subtract(&mut self, sample: &Sample) -> Vec<Gain> {
         if sample.role == Role::Doubted {
-            let lose = |gain: Gain| match gain.requests {
-                Requests::New(counts, _) => Gain { requests: Requests::Lost(total(counts), Flaw::Forgotten), ..gain },
-                Requests::Lost(..) => gain,
-            };
-            return self.subtract(&Sample { role: Role::Scraped, ..sample.clone() }).into_iter().map(lose).collect();
+            let mut gains = self.subtract(&Sample { role: Role::Scraped, ..sample.clone() });
+            gains.iter_mut().for_each(Gain::doubt);
+            return gains;
         }
         let places = 0..sample.readings.len();
         let mut gains = match self.addresses.get_mut(&sample.address).and_then(Option::as_mut) {
