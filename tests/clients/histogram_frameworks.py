@@ -41,11 +41,16 @@ def fastapi(directory: Path, endpoint: str) -> contextlib.AbstractContextManager
 
 @contextlib.contextmanager
 def scraped_fastapi(directory: Path, endpoint: str, setup: str) -> Iterator[None]:
+    def scrapes() -> int:
+        return (directory / "shop.log").read_text().count("GET /metrics")
+
     collector.build()
     with (
-        histogram_shop.service(directory, PORT, [PYTHON, SOURCES / "fastapi_shop.py"], {"SETUP": setup}),
+        histogram_shop.service(directory, PORT, [PYTHON, SOURCES / "fastapi_shop.py"], {"SETUP": setup, "PYTHONUNBUFFERED": 1}),
         histogram_shop.scraping_collector(directory, PORT, endpoint),
     ):
+        # These points have no start time, so a first one with more than 100 requests would be stored as lost.
+        wait_until("the first scrape", scrapes, seconds=GUARD_SECONDS)
         yield
 
 
@@ -66,10 +71,10 @@ SERVICES = {
 
 
 def hourmark(cluster: harness.Cluster, *arguments: str) -> str:
-    """Runs a command, and returns its stderr."""
+    """Runs a command, and returns all that it has printed."""
     result = subprocess.run([harness.BINARY, *arguments, "--server", cluster.urls[0]], capture_output=True, text=True)
     assert result.returncode == 0, result
-    return result.stderr
+    return result.stdout + result.stderr
 
 
 def check(cluster: harness.Cluster, measured: list[Measurement], has_status: bool) -> None:
@@ -83,8 +88,10 @@ def check(cluster: harness.Cluster, measured: list[Measurement], has_status: boo
     rows = cluster.result(f"/v1/top?{SELECTION}&group_by=route&by=count&limit=1000")["routes"]
     found = {row["route"]: (row["count"], row["error_count"]) for row in rows}
     assert (counted(), found) == (len(measured), expected), (counted(), found, expected)
-    for told in hourmark(cluster, "otlp", "histograms", "--app", APP), hourmark(cluster, "top", "--app", APP):
+    for told in hourmark(cluster, "otlp", "histograms", "--app", APP), hourmark(cluster, "status", "-o", "table"):
         assert ("add a label `status`" in told) != has_status, told
+    told = hourmark(cluster, "top", "--app", APP)
+    assert ("errors may be missing" in told) != has_status, told
 
 
 def test(name: str, service: Service) -> None:
