@@ -1,12 +1,12 @@
 //! Divides scrapes among their apps, and decides which of them the source counts. Pure.
 
 use crate::labels::{Labels, VERSION, resource};
-use crate::periods::{self, remembered_from};
+use crate::periods::{self, RANGE_MS_MAX, remembered_from};
 use crate::position::{HISTORY, LIVE, bookmark_of, offset_at, offset_of, time_of};
 use crate::scrapes::Scrape;
 use crate::streams::as_point;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{EventTime, Minute, PeriodSource, slot_of};
+use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute, PeriodSource, slot_of};
 use hourmark_model::format::{Address, PrometheusSource};
 use hourmark_otlp::histograms::{LOOK_BACK_MS, Role, Sample, Samples, Subtraction, scraped_instance};
 use hourmark_otlp::{Instance, Rules};
@@ -14,6 +14,9 @@ use hourmark_pull::Offsets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
+
+/// The longest range of a source that keeps up.
+const POLL_RANGE_MS: u64 = 2 * MS_PER_MINUTE;
 
 /// What decides the app of a series.
 #[derive(Clone)]
@@ -50,7 +53,7 @@ pub struct Page {
 struct Window {
     /// The offsets that the track does not count, because they precede it or have counted without leaving points.
     foreign: Vec<Range<u64>>,
-    /// The offsets that other sources have counted, and whose points may have been forgotten since this one was added.
+    /// The offsets that may have counted, and whose points may have been forgotten since the source was added.
     doubted: Vec<Range<u64>>,
     /// The offset before which the track has counted so long ago that the points may be gone.
     forgotten_before: u64,
@@ -152,15 +155,21 @@ impl Track {
         let slot = slot_of(app);
         let reached = |number: i32| self.offsets.reached(number, self.slots[usize::from(slot)], slot);
         let added = periods[own].source.as_ref().and_then(|owner| owner.points).map_or(now, |points| points.added);
-        let [mut foreign, doubted] =
+        let [mut foreign, mut doubted] =
             [added, now].map(|time| periods::counted_without_points(&periods[..=own], self.source.id, time));
         foreign.push(0..reached(self.number));
         foreign.extend((self.number == HISTORY).then(|| offset_at(self.source.live_from.start())..reached(LIVE)));
         let bookmark = reached(bookmark_of(self.number));
+        let is_forgotten = time_of(bookmark) < remembered_from(now).start();
+        // The track may have stopped within its next range. An import is always far behind, but has counted recently if its source is new.
+        if is_forgotten && added < remembered_from(now) {
+            let length_ms = if self.number == LIVE { POLL_RANGE_MS } else { RANGE_MS_MAX };
+            doubted.push(bookmark..offset_at(EventTime(time_of(bookmark).0 + length_ms)));
+        }
         Some(Window {
             foreign,
             doubted,
-            forgotten_before: if time_of(bookmark) < remembered_from(now).start() { bookmark } else { 0 },
+            forgotten_before: if is_forgotten { bookmark } else { 0 },
             end_ms: periods[own].to.map_or(u64::MAX, |to| to.start().0 + LOOK_BACK_MS),
             generation: PeriodSource::generation_of(periods.iter().copied())?,
         })

@@ -64,18 +64,19 @@ impl Processes {
     ///
     /// Each stream has counted up to a point of one name, so that name keeps the stream, and for the others it is new.
     fn separate(&mut self, sample: &Sample) {
-        let Some(place) = self.0.iter().position(|process| process.is_disproved_by(sample)) else { return };
-        let joined = self.0.remove(place);
-        for known in &joined.names {
-            let mut runs = joined.runs.clone();
-            for run in &mut runs {
-                run.streams.retain(|_, stream| stream.writer == known.id);
-                if !is_young(known.name, sample.time_ms) {
-                    run.complete_from_ms = run.complete_from_ms.max(sample.time_ms + YOUNG_MS);
+        while let Some(place) = self.0.iter().position(|process| process.is_disproved_by(sample)) {
+            let joined = self.0.remove(place);
+            for names in joined.parts() {
+                let mut runs = joined.runs.clone();
+                for run in &mut runs {
+                    run.streams.retain(|_, stream| names.iter().any(|known| known.id == stream.writer));
+                    if !is_young(names[0].name, sample.time_ms) {
+                        run.complete_from_ms = run.complete_from_ms.max(sample.time_ms + YOUNG_MS);
+                    }
                 }
+                runs.retain(|run| !run.streams.is_empty());
+                self.0.push(Process { names, read_hour: joined.read_hour, runs });
             }
-            runs.retain(|run| !run.streams.is_empty());
-            self.0.push(Process { names: vec![*known], read_hour: joined.read_hour, runs });
         }
     }
 
@@ -101,7 +102,8 @@ impl Processes {
     /// An import of history can meet a process under an earlier name, and only then reach the name under which it is known already.
     fn join_with_past(&mut self, place: usize, sample: &Sample) -> usize {
         let has_ended = |process: &Process| process.runs.last().is_some_and(|run| run.to_ms <= sample.time_ms);
-        let is_ahead = self.0[place].runs.first().is_some_and(|run| run.from_ms > sample.time_ms);
+        let is_ahead =
+            sample.role != Role::Seed && self.0[place].runs.first().is_some_and(|run| run.from_ms > sample.time_ms);
         let is_past = |process: &Process| {
             is_ahead
                 && has_ended(process)
@@ -120,6 +122,22 @@ impl Processes {
 impl Process {
     fn id_of(&self, name: Name) -> Option<u32> {
         self.names.iter().find(|known| known.name == name).map(|known| known.id)
+    }
+
+    /// Divides its names at their weakest link. Those that differ only by a moved start time stay together, unless that is all of them.
+    fn parts(&self) -> Vec<Vec<KnownName>> {
+        let is_moved = |one: Name, other: Name| {
+            let starts_ms = one.start_ms.zip(other.start_ms);
+            one.target == other.target && starts_ms.is_some_and(|(one, other)| one.abs_diff(other) <= START_JITTER_MS)
+        };
+        let mut parts: Vec<Vec<KnownName>> = Vec::new();
+        for known in &self.names {
+            match parts.iter_mut().find(|part| is_moved(part[0].name, known.name)) {
+                Some(part) => part.push(*known),
+                None => parts.push(vec![*known]),
+            }
+        }
+        if parts.len() > 1 { parts } else { self.names.iter().map(|known| vec![*known]).collect() }
     }
 
     /// Returns the number of runs that begin no later than a sample.
