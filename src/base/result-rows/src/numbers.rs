@@ -118,6 +118,11 @@ impl Numbers {
         self.known(self.min_ms).filter(|_| !self.min_unknown)
     }
 
+    /// Returns whether these are one outcome of a histogram that has the times of both only together. No share below a limit is known then.
+    pub fn lacks_times(&self) -> bool {
+        self.from_buckets && self.untimed_count == Some(self.count)
+    }
+
     /// Returns the maximum if it is that of a real request.
     pub fn known_max_ms(&self) -> Option<Milliseconds> {
         self.known(self.max_ms).filter(|_| !self.max_unknown)
@@ -208,10 +213,10 @@ impl Numbers {
 
 /// Returns the note that some requests have no duration, if any of these rows has such requests. No two rows may share a request.
 pub fn untimed_note<'a>(rows: impl IntoIterator<Item = &'a Numbers>) -> Option<String> {
-    let untimed = rows.into_iter().filter_map(|row| Some((row.untimed_count?, row.untimed_count > row.error_count)));
-    let (count, has_successes) = untimed.reduce(|all, next| (all.0.saturating_add(next.0), all.1 || next.1))?;
+    let untimed = rows.into_iter().filter_map(|row| Some((row.untimed_count?, row.lacks_times())));
+    let (count, lacks_times) = untimed.reduce(|all, next| (all.0.saturating_add(next.0), all.1 || next.1))?;
     Some(match count {
-        _ if has_successes => "A histogram has the response times of successes and failures only together.".to_owned(),
+        _ if lacks_times => "A histogram has the response times of successes and failures only together.".to_owned(),
         1 => "1 failed request has no duration, and is not in the response times.".to_owned(),
         count => format!("{count} failed requests have no duration, and are not in the response times."),
     })

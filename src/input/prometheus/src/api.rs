@@ -19,7 +19,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::{Arc, Mutex};
 
 /// The histograms with one of these words describe the monitoring itself or outgoing calls, or repeat a usual one.
-const UNSUGGESTED: [&str; 6] = ["prometheus_", "alertmanager_", "grafana_", "thanos_", "client", "highr"];
+const UNSUGGESTED: [&str; 7] =
+    ["prometheus_", "alertmanager_", "grafana_", "thanos_", "client", "highr", "including_middlewares"];
 
 /// The endings of the series that have buckets. A native histogram has none. Nor have the quantiles of a summary, which no query selects.
 pub const BUCKET_SUFFIXES: [&str; 2] = ["", "_bucket"];

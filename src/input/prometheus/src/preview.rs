@@ -221,7 +221,7 @@ async fn check_jobs(api: &Api, times_ms: &Range<u64>) -> Result<Vec<String>, Err
     others.truncate(NAMED_MAX);
     if !others.is_empty() && (jobs.is_empty() || api.selection.metric.is_none()) {
         advice.push(format!(
-            "these histograms are not read; if one has your requests, add a source with --metric: {}",
+            "these histograms are not read; if one has requests that the others lack, add a source with --metric: {}",
             others.join(", ")
         ));
     }

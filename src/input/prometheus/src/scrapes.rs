@@ -315,6 +315,22 @@ mod tests {
     }
 
     #[test]
+    fn a_series_that_stays_without_its_counterpart_is_kept_once() {
+        let matched: [(&str, Value, &[Option<u64>]); 3] = [
+            (BUCKET, json!({"handler": "/a", "le": "+Inf"}), &[Some(3), Some(3)]),
+            (COUNTER, json!({"handler": "/a", "status": "2xx"}), &[Some(3), Some(3)]),
+            (COUNTER, json!({"handler": "/b/7", "status": "5xx"}), &[Some(1), Some(2)]),
+        ];
+        assert_eq!(counting(&matched)[1], [("/a 2xx".to_owned(), 3), ("/b/7 5xx".to_owned(), 2)]);
+        let other: (&str, Value, &[Option<u64>]) =
+            (BUCKET, json!({"handler": "/b/<id>", "le": "+Inf"}), &[Some(1), Some(2)]);
+        assert_eq!(
+            counting(&[&matched[..], &[other]].concat())[1],
+            [("/a 2xx".to_owned(), 3), ("/b/<id>".to_owned(), 2)]
+        );
+    }
+
+    #[test]
     fn a_counter_is_ignored_if_the_histogram_has_a_status_or_a_label_that_the_counter_lacks() {
         for (labels, expected) in
             [(json!({"status": "200", "le": "+Inf"}), "200"), (json!({"handler": "/a", "le": "+Inf"}), "/a")]

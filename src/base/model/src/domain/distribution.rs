@@ -46,6 +46,9 @@ impl Rollup {
     ///
     /// A bucket includes its end. If the limit is such an end, the requests of exactly that time therefore count too.
     pub fn below(&self, limit: ResponseTime, config: &SketchConfig) -> Below {
+        if self.lacks_times() {
+            return Below { count: 0, low: 0, high: self.count() };
+        }
         let zeros = self.ranks_of_zero(config);
         let least = if limit == ResponseTime::INSTANT { zeros.end } else { 0 };
         let Below { count, low, high } = self.below_with_buckets(limit, config);

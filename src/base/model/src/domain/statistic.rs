@@ -37,7 +37,11 @@ pub struct Bounded {
 impl Statistic {
     /// Returns whether a rollup that is not empty has this statistic. An average and a quantile need a request with a duration.
     pub fn is_known(self, rollup: &Rollup) -> bool {
-        !matches!(self, Statistic::Average | Statistic::Quantile(_)) || rollup.timed_count() > 0
+        match self {
+            Statistic::Count => true,
+            Statistic::Average | Statistic::Quantile(_) => rollup.timed_count() > 0,
+            Statistic::Sum | Statistic::Below(_) | Statistic::Apdex(_) => !rollup.lacks_times(),
+        }
     }
 
     /// Its value in a rollup that is not empty; zero if it is not [known](Statistic::is_known).

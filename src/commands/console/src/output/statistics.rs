@@ -108,6 +108,7 @@ impl Statistic {
                 Some(numbers.known(numbers.quantiles.iter().find(|one| one.q == q)?.value_ms)?.as_f64())
             }
             Statistic::Max => Some(numbers.known_max_ms()?.as_f64()),
+            Statistic::Below | Statistic::Budget | Statistic::Apdex if numbers.lacks_times() => None,
             Statistic::Below => Some(row.below.as_ref()?.share),
             Statistic::Budget => Some(row.slo.as_ref()?.spent),
             Statistic::Apdex => Some(row.apdex.as_ref()?.value),

@@ -48,7 +48,11 @@ pub fn lend(
     for ((lender, _), Loan { new, counters }) in loans.into_iter().filter(|(_, loan)| !loan.counters.is_empty()) {
         let (numbers, sizes): (Vec<usize>, Vec<u64>) = counters.into_iter().unzip();
         let count = total(sizes.iter().copied());
-        let times = if count > REQUESTS_MAX { Err(Flaw::TooLarge) } else { times_of(places[&lender], new) };
+        let times = match places.get(&lender) {
+            None => Err(Flaw::NoHistogram),
+            Some(_) if count > REQUESTS_MAX => Err(Flaw::TooLarge),
+            Some(place) => times_of(*place, new),
+        };
         match times {
             Ok((times, bounds)) => {
                 let lacks_sum = bounds.lacks_sum() || new.is_none() || times.count != count;

@@ -83,7 +83,10 @@ pub enum Flaw {
     )]
     NoRoom,
     /// Their point spans the moment at which their app went from spans to histograms, or back.
-    #[error("its app has begun or stopped to send spans, which may have counted them; its later requests count")]
+    #[error(
+        "its app has begun or stopped to send spans, which may have counted them. While any instance of an app sends spans, only spans \
+         count; to count its histograms instead, run `hourmark otlp histograms --app APP`"
+    )]
     BesideSpans,
     /// A source has had to skip their target.
     #[error("its target has too many series to be read: drop labels with many values, or leave it out with --select")]
@@ -91,6 +94,9 @@ pub enum Flaw {
     /// Their source is so far behind that the points are forgotten.
     #[error("their source is more than a day behind, so they may have counted before; its later requests count")]
     Forgotten,
+    /// A counter has them, and no histogram with its labels does.
+    #[error("only the request counter has them: observe each request in the histogram too, with the same labels")]
+    NoHistogram,
 }
 
 impl Flaw {
@@ -117,6 +123,7 @@ impl Flaw {
             Flaw::BesideSpans => "beside_spans",
             Flaw::TooManySeries => "too_many_series",
             Flaw::Forgotten => "forgotten",
+            Flaw::NoHistogram => "no_histogram",
         }
     }
 
@@ -143,6 +150,7 @@ impl Flaw {
             "beside_spans" => Flaw::BesideSpans,
             "too_many_series" => Flaw::TooManySeries,
             "forgotten" => Flaw::Forgotten,
+            "no_histogram" => Flaw::NoHistogram,
             _ => return None,
         })
     }

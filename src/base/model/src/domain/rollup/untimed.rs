@@ -107,8 +107,9 @@ impl Rollup {
         self.untimed_count()..self.count.min(self.zeros() + self.instant_failures(config))
     }
 
+    /// Returns whether its requests have durations, of which nothing is known.
     #[inline]
-    fn lacks_times(&self) -> bool {
+    pub(in crate::domain) fn lacks_times(&self) -> bool {
         self.buckets().is_some_and(BucketBounds::lacks_times)
     }
 
@@ -234,6 +235,9 @@ mod tests {
                 assert_eq!([only.timed_min(&config), only.timed_max(&config)], [ResponseTime(0); 2]);
                 assert_eq!(only.quantiles(&[Quantile::MEDIAN], &config)[0].value_ms, 0.0);
                 assert_eq!(*only.timed_values(&config), Values::default());
+                let share = Statistic::Below(20 * NS_PER_MS);
+                let bounds = share.of(&only, &config);
+                assert_eq!((share.is_known(&only), bounds.low, bounds.high), (false, 0.0, 1.0));
             }
         }
     }

@@ -87,7 +87,7 @@ pub enum Kind {
     Lender,
     /// A counter, which has a single bucket. Its requests count with borrowed times.
     Counter {
-        /// The [series](Reading::series) that has them. It is in the same sample.
+        /// The [series](Reading::series) that has them. If it is not in the same sample, the requests are lost.
         lender: u64,
         /// How many buckets that one has.
         buckets: usize,

@@ -41,7 +41,7 @@ export function hasTimes(statistics) {
 /** Says which requests have no duration, if there are any. @param {Statistics | null | undefined} statistics */
 export function untimedNote(statistics) {
   const count = statistics?.untimed_count;
-  if (count && count > (statistics.error_count ?? 0)) {
+  if (statistics?.from_buckets && count === statistics.count) {
     return "A histogram has the response times of successes and failures only together.";
   }
   return count ? `The response times leave out ${counted(count, "failed request")} without a duration.` : undefined;
