@@ -181,9 +181,7 @@ impl Piece {
         let Some(shared) = &point.shared else { return true };
         let route = sink.route_number(shared.route_kind, &shared.method, &shared.route);
         let labels = sink.label_sets().number(labels.of(shared.labels));
-        let Range { start, end } = point.interval_ns;
-        let [first, last] = [start, end.saturating_sub(1).max(start)].map(|ns| Minute::at(EventTime(ns / NS_PER_MS)));
-        let is_whole = point.scope.minutes.iter().any(|minutes| minutes.contains(&first) && minutes.contains(&last));
+        let is_cut = point.scope.cuts(&point.interval_ns);
         let mut is_accepted = true;
         for (value, spread_ns) in self.division.values(point, number) {
             let exemplar = value.exemplar.map(|place| &point.exemplars[place]);
@@ -193,7 +191,7 @@ impl Piece {
             if !point.scope.minutes.iter().any(|minutes| minutes.contains(&Minute::at(time))) {
                 continue;
             }
-            if !is_whole && !point.scope.is_divisible {
+            if is_cut {
                 losses.add(&point.instance, Flaw::BesideSpans, Minute::at(time), value.count.get().into());
                 continue;
             }

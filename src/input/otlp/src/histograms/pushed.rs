@@ -1,6 +1,7 @@
 //! Turns the cumulative points of an export into samples. Pure.
 
-use super::cumulative::{Name, Origin, Reading, Role, Sample, Samples, Subtraction, YOUNG_MS};
+use super::cumulative::{Gain, Name, Origin, Reading, Requests, Role, Sample, Samples, Subtraction, YOUNG_MS};
+use super::flaw::Flaw;
 use super::identity::add_label;
 use super::point::{Histogram, Point};
 use super::resources::{Sender, for_each_sender};
@@ -91,7 +92,7 @@ impl Export {
             let from_ms = sender.period_start_ms(&points[0].1).unwrap_or(0);
             let sample =
                 Sample { address, name: Name::default(), time_ms, from_ms, floor_ms: 0, role: Role::Pushed, readings };
-            for gain in subtraction.subtract(&sample) {
+            for gain in all_or_none(subtraction.subtract(&sample), sender) {
                 let (histogram, point) = &points[gain.place];
                 let scope = sender.scope(&gain.minutes());
                 let origin = Origin {
@@ -109,4 +110,22 @@ impl Export {
         }
         Ok(())
     }
+}
+
+/// Loses all requests of an export if some of its streams may have counted before.
+///
+/// Only its youngest streams would count otherwise. Those are mostly failures, so the app would seem to fail entirely.
+fn all_or_none(mut gains: Vec<Gain>, sender: &Sender<'_, '_>) -> Vec<Gain> {
+    let flaw_of = |gain: &Gain| match gain.requests {
+        Requests::Lost(requests, flaw) => (requests > 0 && flaw == Flaw::Unproven).then_some(flaw),
+        Requests::New(..) => {
+            let (scope, times_ns) =
+                (sender.scope(&gain.minutes()), gain.times_ms.start * NS_PER_MS..gain.times_ms.end * NS_PER_MS);
+            (!scope.minutes.is_empty() && scope.cuts(&times_ns)).then_some(Flaw::BesideSpans)
+        }
+    };
+    if let Some(flaw) = gains.iter().find_map(flaw_of) {
+        gains.iter_mut().for_each(|gain| gain.lose(flaw));
+    }
+    gains
 }

@@ -9,7 +9,7 @@ use super::{json, protobuf};
 use crate::protocol::{Encoding, Malformed};
 use crate::resource::Resource;
 use crate::rules::Rules;
-use hourmark_model::domain::{BucketBounds, HistogramPeriod, Minute};
+use hourmark_model::domain::{BucketBounds, EventTime, HistogramPeriod, Minute, NS_PER_MS};
 use std::ops::Range;
 
 /// The metrics of requests, the preferred one first. Some SDKs export the first two for the same requests.
@@ -56,6 +56,15 @@ pub struct Scope {
     /// Whether a point that is only partly within them counts with its share of the time. Its requests may all be in the other part, where
     /// spans count them too. So without a user's command, that share is lost instead.
     pub is_divisible: bool,
+}
+
+impl Scope {
+    /// Returns whether the requests of an interval are lost, because it is not whole within its minutes.
+    pub fn cuts(&self, interval_ns: &Range<u64>) -> bool {
+        let Range { start, end } = *interval_ns;
+        let [first, last] = [start, end.saturating_sub(1).max(start)].map(|ns| Minute::at(EventTime(ns / NS_PER_MS)));
+        !self.is_divisible && !self.minutes.iter().any(|minutes| minutes.contains(&first) && minutes.contains(&last))
+    }
 }
 
 impl<'a> Sender<'_, 'a> {

@@ -5,7 +5,8 @@
 //! chance, so if they contradict each other soon afterwards, each name becomes a process of its own.
 
 use super::run::{Run, Step};
-use super::sample::{Gain, INTERVAL_MS, Name, Role, Sample, UNPROVEN_MAX, YOUNG_MS};
+use super::sample::{INTERVAL_MS, Name, Role, Sample, UNPROVEN_MAX, YOUNG_MS};
+use crate::histograms::Flaw;
 use hourmark_model::domain::{Hour, MS_PER_MINUTE};
 use hourmark_model::format::POINTS_HOURS;
 use serde::{Deserialize, Serialize};
@@ -211,7 +212,7 @@ impl Process {
                 if run.is_seeded && (sample.own_from_ms()..sample.from_ms).contains(&run.from_ms) {
                     let first =
                         step.gains[earlier_gains..].iter_mut().filter(|gain| gain.times_ms.start <= run.from_ms);
-                    first.for_each(Gain::doubt);
+                    first.for_each(|gain| gain.lose(Flaw::Forgotten));
                 }
             }
             _ => self.runs.insert(before, first_run(sample, before == 0, step)),

@@ -158,10 +158,10 @@ impl Gain {
         first..Minute(last.0.saturating_add(1))
     }
 
-    /// Makes its requests lost, because they may have counted from points that are forgotten.
-    pub fn doubt(&mut self) {
+    /// Makes its requests lost, unless they already are.
+    pub fn lose(&mut self, flaw: Flaw) {
         if let Requests::New(counts, _) = &self.requests {
-            self.requests = Requests::Lost(total(counts.iter().copied()), Flaw::Forgotten);
+            self.requests = Requests::Lost(total(counts.iter().copied()), flaw);
         }
     }
 

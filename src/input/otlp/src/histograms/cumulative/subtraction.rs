@@ -114,7 +114,7 @@ impl<'r> Subtraction<'r> {
     pub(in crate::histograms) fn subtract(&mut self, sample: &Sample) -> Vec<Gain> {
         if sample.role == Role::Doubted {
             let mut gains = self.subtract(&Sample { role: Role::Scraped, ..sample.clone() });
-            gains.iter_mut().for_each(Gain::doubt);
+            gains.iter_mut().for_each(|gain| gain.lose(Flaw::Forgotten));
             return gains;
         }
         let places = 0..sample.readings.len();

@@ -118,6 +118,18 @@ fn few_requests_from_before_the_period_do_not_count_because_spans_may_have() {
 }
 
 #[test]
+fn the_young_stream_of_failures_does_not_count_without_the_older_one_of_successes() {
+    for (start, flaw) in [(-3540, Flaw::Unproven), (-40, Flaw::BesideSpans)] {
+        let mut table = Table::new();
+        std::sync::Arc::make_mut(&mut table.rules.cluster).histograms[0].is_automatic = true;
+        table.send(&export(&[point("/a", start, 120, [3600, 0, 0]), point("/error", 30, 120, [0, 3, 0])]));
+        assert_eq!((table.count(), Vec::from_iter(table.lost.keys())), (0, vec![&flaw]));
+        table.send(&export(&[point("/a", start, 180, [3660, 0, 0]), point("/error", 30, 180, [0, 4, 0])]));
+        assert_eq!(table.count(), 61);
+    }
+}
+
+#[test]
 fn pods_with_one_resource_and_a_restart_all_count() {
     for instance in [None, Some("pod-1")] {
         let mut table = Table::new();
