@@ -123,7 +123,8 @@ pub async fn preview(
             api.compute(move || twins::mask(&assemble(series, &own.metrics), |scrape| own.first_app(scrape))).await;
         for (key, service) in page {
             let Some(scrape) = scrapes.iter().rfind(|scrape| scrape.target == *service.targets[0].0) else { continue };
-            if scrape.copy_of.is_some() && service.may_repeat {
+            // If the other job has ended before this one began, it was only renamed.
+            if scrape.copy_of.is_some() && service.may_repeat && service.targets[0].1.first_ms < Some(scrape.time_ms) {
                 repeating.insert(*key);
                 continue;
             }

@@ -38,7 +38,8 @@ pub struct Targets {
 pub struct Target {
     /// The time of its latest successful scrape.
     pub last_ms: u64,
-    first_ms: Option<u64>,
+    /// That of its first one.
+    pub first_ms: Option<u64>,
     starts: Values,
     /// The version in each scrape that states one, after its [rank](version_in).
     versions: BTreeMap<u64, (u8, Arc<str>)>,

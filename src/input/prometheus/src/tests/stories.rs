@@ -67,7 +67,10 @@ fn a_restarted_process_counts_in_full() {
 
 #[test]
 fn a_restart_without_a_start_time_counts_if_the_counts_halve() {
-    assert_exact(&["no-start 200*90 500*2 . 200*900 . restart 200*30 . 500*3 ."]);
+    assert_exact(&[
+        "no-start 200*90 500*2 . 200*900 . restart 200*30 . 500*3 .",
+        "no-start 200*40 . 200*70 . 200*70 . restart 200*15 . 200*10 . outage 200*280 . restart 200*16 .",
+    ]);
 }
 
 #[test]

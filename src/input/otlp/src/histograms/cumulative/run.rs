@@ -166,7 +166,11 @@ impl Run {
             later.filter_map(|(reading, stream)| Some((reading, stream, stream.earlier_point_for(reading)?)));
         let old = total(restarted.clone().map(|(_, stream, _)| stream.last.total()));
         let new = total(restarted.clone().map(|(reading, ..)| reading.counts.total()));
-        let has_leapt = new / 2 >= old && restarted.clone().all(|(.., earlier)| earlier.is_some());
+        // After failed scrapes, one process can have served that many.
+        let gap_ms = sample.time_ms.saturating_sub(self.to_ms);
+        let fits_gap =
+            gap_ms > 2 * INTERVAL_MS && u128::from(new.saturating_sub(old)) <= 2 * self.usual_requests(gap_ms);
+        let has_leapt = new / 2 >= old && !fits_gap && restarted.clone().all(|(.., earlier)| earlier.is_some());
         let returned = restarted.filter(|(_, stream, _)| has_leapt || stream.is_shared());
         let returned = BTreeSet::from_iter(returned.map(|(reading, ..)| reading.key()));
         for (place, reading) in sample.readings.iter().enumerate().filter(|(_, one)| returned.contains(&one.key())) {
@@ -184,10 +188,7 @@ impl Run {
         let later = || self.known(sample).filter(|(_, stream)| stream.is_before(time_ms));
         let fallen = Vec::from_iter(later().filter(|(reading, stream)| stream.has_fallen_to(reading, time_ms)));
         let Some(since_ms) = fallen.iter().map(|(_, stream)| stream.time_ms).min() else { return };
-        let (requests, seen_from_ms) = self.seen;
-        let rate_ms = u128::from(self.to_ms - seen_from_ms).max(1);
-        let possible =
-            u128::from(UNPROVEN_MAX) + SURGE_MAX * u128::from(requests) * u128::from(time_ms - since_ms) / rate_ms;
+        let possible = u128::from(UNPROVEN_MAX) + SURGE_MAX * self.usual_requests(time_ms - since_ms);
         let is_low = |pairs: &[(&Reading, &Stream)]| {
             let new = total(pairs.iter().map(|(reading, _)| reading.counts.total()));
             new <= total(pairs.iter().map(|(_, stream)| stream.last.total())) / 2 && u128::from(new) <= possible
@@ -200,6 +201,12 @@ impl Run {
         for (_, stream) in self.streams.iter_mut().filter(|(key, _)| is_whole || fallen.contains(key)) {
             stream.restart(Counts::zero(), time_ms);
         }
+    }
+
+    /// Returns the requests of some time at its average rate.
+    fn usual_requests(&self, length_ms: u64) -> u128 {
+        let (requests, from_ms) = self.seen;
+        u128::from(requests) * u128::from(length_ms) / u128::from(self.to_ms - from_ms).max(1)
     }
 
     /// Adds the unknown streams of a sample. They begin at zero if their requests are new, and else at the sample.
