@@ -164,7 +164,7 @@ impl Reader {
         offsets.raise_start(bookmark_of(track.number), offsets.wanted(track.number).start);
         let (source, slots) = (self.definition.clone(), self.writer.log.slots());
         let loaded = Arc::new(samples::Track { source, number: track.number, offsets: offsets.clone(), slots });
-        *lock(&track.counted) = Minute::at(self.now());
+        *lock(&track.counted) = self.points_minute();
         let mut complete = EventTime(0);
         let mut overlap_ms = LOOK_BACK_MS;
         let mut advised: Option<Instant> = None;
@@ -278,7 +278,7 @@ impl Reader {
         }
         self.claim(samples::apps_of(&parts)).await?;
 
-        let (naming, loaded, now) = (self.naming(), loaded.clone(), Minute::at(self.now()));
+        let (naming, loaded, now) = (self.naming(), loaded.clone(), self.points_minute());
         // The scrapes that it has counted before must only give points again, and the offsets that it has loaded decide that.
         if std::mem::replace(&mut *lock(&track.counted), now) < periods::remembered_from(now) {
             return Err(Error::Cluster(
@@ -341,7 +341,7 @@ impl Reader {
         });
         if !apps.is_empty() || periods::lacks_points(&settings.histograms, source.id) {
             let read_from = lock(&self.progress).first_unread(source);
-            let claimant = Claimant { name: &self.name, source, read_from, now: Minute::at(self.now()) };
+            let claimant = Claimant { name: &self.name, source, read_from, now: self.points_minute() };
             let left_out = periods::claim(&*self.host, claimant, apps.into_iter().collect()).await?;
             lock(&self.progress).left_out.extend(left_out);
         }
@@ -366,6 +366,10 @@ impl Reader {
             metrics: self.api.metrics.clone(),
             app_label: selection.app_label.clone(),
         }
+    }
+
+    fn points_minute(&self) -> Minute {
+        Minute::at(self.writer.intake.points_time())
     }
 
     fn now(&self) -> EventTime {

@@ -6,7 +6,7 @@ use crate::position::{HISTORY, LIVE, bookmark_of, offset_at, offset_of, time_of}
 use crate::scrapes::Scrape;
 use crate::streams::as_point;
 use cluster_base::PartitionId;
-use hourmark_model::domain::{EventTime, MS_PER_MINUTE, Minute, PeriodSource, slot_of};
+use hourmark_model::domain::{EventTime, Minute, PeriodSource, slot_of};
 use hourmark_model::format::{Address, PrometheusSource};
 use hourmark_otlp::histograms::{LOOK_BACK_MS, Role, Sample, Samples, Subtraction, scraped_instance};
 use hourmark_otlp::{Instance, Rules};
@@ -14,9 +14,6 @@ use hourmark_pull::Offsets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
-
-/// The longest range of a source that keeps up.
-const POLL_RANGE_MS: u64 = 2 * MS_PER_MINUTE;
 
 /// What decides the app of a series.
 #[derive(Clone)]
@@ -163,8 +160,7 @@ impl Track {
         let is_forgotten = time_of(bookmark) < remembered_from(now).start();
         // The track may have stopped within its next range. An import is always far behind, but has counted recently if its source is new.
         if is_forgotten && added < remembered_from(now) {
-            let length_ms = if self.number == LIVE { POLL_RANGE_MS } else { RANGE_MS_MAX };
-            doubted.push(bookmark..offset_at(EventTime(time_of(bookmark).0 + length_ms)));
+            doubted.push(bookmark..offset_at(EventTime(time_of(bookmark).0 + RANGE_MS_MAX)));
         }
         Some(Window {
             foreign,

@@ -11,7 +11,7 @@ use crate::log::{AppendError, Replica};
 use bytes::Bytes;
 use cluster_base::PartitionId;
 use futures::future::try_join_all;
-use hourmark_model::domain::DedupResult;
+use hourmark_model::domain::{DedupResult, EventTime};
 use hourmark_model::format::{Address, Naming, Parsing, PointsChange, PointsWrite, SourceId, WriteId};
 use hourmark_readers::Rejections;
 use std::collections::{BTreeMap, BTreeSet};
@@ -73,6 +73,11 @@ impl Intake {
             .zip(values)
             .flat_map(|(addresses, values)| addresses.into_iter().zip(values))
             .collect())
+    }
+
+    /// Returns the time by which points are dated, and so by which they are forgotten. A clock that is wrong or unconfirmed does not move it.
+    pub fn points_time(&self) -> EventTime {
+        EventTime(self.shared.environment.clock.entry_ms())
     }
 
     /// Stores events and points, and returns when they are durable. After an error, any partition may have stored its part.

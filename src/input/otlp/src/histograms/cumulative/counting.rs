@@ -7,7 +7,7 @@ use crate::histograms::export::Piece;
 use crate::rules::Rules;
 use hourmark_ingest::intake::{Subtracted, catching_panics};
 use hourmark_ingest::{AppendError, Error, Intake, Permit, Replica, Source as _};
-use hourmark_model::domain::{EventTime, LossReason};
+use hourmark_model::domain::LossReason;
 use hourmark_model::format::{Address, PointsChange, SourceId};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -71,7 +71,7 @@ impl<'a> Counting<'a> {
         let replica = if self.rejected_rounds == 0 { Replica::Nearest } else { Replica::Leader };
         let addresses = Vec::from_iter(self.pending.iter().copied().take(ROUND_ADDRESSES_MAX));
         let values = self.intake.load_points(addresses, replica).await?;
-        let times = [EventTime(self.intake.now().as_millis() as u64), self.intake.time_limits().latest];
+        let times = [self.intake.points_time(), self.intake.time_limits().latest];
         let (rules, samples) = (self.rules.clone(), self.samples.clone());
         let subtract = move |_: &mut Permit| {
             catching_panics(|| {
