@@ -217,6 +217,11 @@ impl Process {
             }
             _ => self.runs.insert(before, first_run(sample, before == 0, step)),
         }
+        // The requests before such a seed have counted from points that are forgotten, so no import may count them.
+        if sample.role == Role::Seed && sample.time_ms >= sample.own_from_ms() && self.runs[0].from_ms == sample.time_ms
+        {
+            self.runs[0].streams.values_mut().for_each(|stream| stream.first = None);
+        }
     }
 
     /// Counts the requests just before a run, once a reader has come up to it from an earlier one. Returns the run's new place.
