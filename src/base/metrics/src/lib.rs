@@ -408,7 +408,7 @@ mod tests {
         ("Kafka", &["kafka", "source"]),
         ("Aggregation", &["aggregate"]),
         ("Partitions", &["partition"]),
-        ("Storage", &["disk", "log", "store"]),
+        ("Storage", &["disk", "log", "store", "points"]),
         ("Queries", &["query"]),
         ("Incidents", &["incident"]),
         ("Security", &["access"]),
