@@ -217,7 +217,8 @@ fn counters_of<'t>(
 ) -> BTreeMap<(&'t Labels, String), Counter> {
     let names = BTreeSet::from_iter(metrics.iter().filter_map(|metric| counter_of(metric)));
     let mut merged: BTreeMap<(&String, Labels), Values> = BTreeMap::new();
-    for Series { name, labels, values, .. } in series.iter().filter(|series| names.contains(&series.name)) {
+    let wanted = series.iter().filter(|series| names.contains(&series.name) && !is_left_out(&series.labels));
+    for Series { name, labels, values, .. } in wanted {
         merge(merged.entry((name, targets.without_replicas(labels))).or_default(), values.clone());
     }
     let mut all: BTreeMap<_, Counter> = BTreeMap::new();
