@@ -30,8 +30,8 @@ pub struct Sample {
     pub time_ms: u64,
     /// From when its reader counts samples. That is later than usual if the points of its earlier samples may be forgotten.
     pub from_ms: u64,
-    /// Earlier points are not subtracted from it, because another reader may count the time since then. For a source, it is
-    /// [`LOOK_BACK_MS`] before the time that is its own.
+    /// A point from before this time is not subtracted, because another reader may count the requests that follow that point. For a
+    /// source, this is [`LOOK_BACK_MS`] before its first scrape that counts.
     pub floor_ms: u64,
     /// What to do with it.
     pub role: Role,
