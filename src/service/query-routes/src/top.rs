@@ -78,7 +78,8 @@ const BY: Parameter = Parameter::text(
     "The statistic to rank by: `count`, `sum`, `average`, `min`, `max`, `median`, a percentile such as `p99`\n\
      (default), `below`, `apdex`, `error_rate`, `error_count` or `name`. With `compare`, append `_change` to rank \
      by\n\
-     the ratio to the earlier value, as in `p95_change`. Entries without the statistic come last.",
+     the ratio to the earlier value, as in `p95_change`. A new route or label value is compared with the earlier \
+     value of its whole app. Entries without the statistic come last.",
 )
 .example("p95");
 const ORDER: Parameter = Parameter::text(
@@ -230,7 +231,7 @@ impl Top {
         let periods = Spans(self.before.iter().chain([&self.range]).map(|range| range.period(grid)).collect());
         let scan = self.scan(self.apps.clone(), periods, Reduction::TopK(self.ranking.clone()), grid);
         let (found, as_of) = query.run_scan(scan.clone(), &self.consistency).await?;
-        let found = Arc::new(found);
+        let found = Arc::new(self.place_new_groups(query, found, &scan.periods, grid).await?);
         let lacks = query.lacks(&self.apps, &scan.periods, &scan.times, &self.consistency).await?;
         let lacks = self.measures.read_staging(query, &scan, lacks, &self.consistency).await?;
         let changes = async {
@@ -266,6 +267,30 @@ impl Top {
         let top = self.clone();
         let serialize = move || encoding.write(&top.response(&found, &lacks, changes, curves, caveats, grid));
         Ok((query.compute(serialize).await, as_of))
+    }
+
+    /// Ranks the groups that have no earlier events, which takes a scan of their apps.
+    async fn place_new_groups(
+        &self,
+        query: &Query,
+        mut found: Accumulator,
+        periods: &Spans,
+        grid: Grid,
+    ) -> Result<Accumulator, Error> {
+        let apps = named(found.series.iter().filter(|series| self.ranking.is_new_group(series)).map(|new| &new.app));
+        if apps.is_empty() {
+            return Ok(found);
+        }
+        let scan = self.range.restrict(Scan::new(apps, periods.clone(), Reduction::Apps).filtered(&self.filter), grid);
+        let mut apps = query.run_scan(scan, &self.consistency).await?.0.series;
+        apps.sort_by(|one, other| one.app.cmp(&other.app));
+        let ranking = self.ranking.clone();
+        let sketch = query.settings().sketch.clone();
+        let place = move || {
+            found.series = ranking.with_new_groups(found.series, &apps, &sketch);
+            found
+        };
+        Ok(query.compute(place).await)
     }
 
     fn scan(&self, apps: Vec<AppFilter>, periods: Spans, reduction: Reduction, grid: Grid) -> Scan {

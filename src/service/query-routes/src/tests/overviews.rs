@@ -117,6 +117,25 @@ async fn tiny_routes_do_not_bury_a_real_change() {
 }
 
 #[tokio::test]
+async fn a_new_route_is_ranked_against_the_earlier_time_of_its_app() {
+    let fake = fake();
+    for (series, before_ms, now_ms) in [("shop /slower", 40, 80), ("shop /faster", 40, 20), ("batch /run", 5000, 5000)]
+    {
+        record(&fake, series, 10, 200, before_ms, 200);
+        record(&fake, series, 70, 200, now_ms, 200);
+    }
+    for (series, ms) in [("shop /new", 900), ("batch /new", 4000), ("young /new", 9000)] {
+        record(&fake, series, 70, 200, ms, 200);
+    }
+    let all = ["shop /new", "shop /slower", "batch /run", "batch /new", "shop /faster", "young /new"];
+    for (limit, more) in [(6, ""), (3, ""), (3, "&count_min=1")] {
+        let top = get(&fake, &format!("/v1/top?group_by=route&compare=hour&by=p95_change&limit={limit}{more}")).await;
+        assert_eq!(ranked(&top), all[..limit]);
+        assert_eq!((&top["route_count"], top["routes"][0].get("change")), (&json!(6), None));
+    }
+}
+
+#[tokio::test]
 async fn a_comparison_says_when_its_earlier_range_begins_before_the_first_data() {
     let fake = shop();
     record(&fake, "shop-a /cart", 25, 1, 1, 200);

@@ -5,7 +5,7 @@ mod discount;
 
 pub use hourmark_scan::Criterion;
 
-use hourmark_model::domain::{Rollup, SketchConfig};
+use hourmark_model::domain::{Rollup, SketchConfig, Statistic};
 use hourmark_scan::{LeftOut, SeriesPage, SeriesRollups, SeriesSelection, Shortlist, add_to};
 use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
@@ -31,7 +31,8 @@ pub struct Ranking {
     pub period: usize,
     /// What the apps are ordered by, or `None` to order them by name. Apps without this statistic come last.
     pub criterion: Option<Criterion>,
-    /// Whether to order by the ratio of the statistic to its value in the first period. Apps without such a ratio come last.
+    /// Whether to order by the ratio of the statistic to its value in the first period. Apps without such a ratio come last. Up to
+    /// `apps_max` [new groups](Ranking::is_new_group) follow the ranking, until [`Ranking::with_new_groups`] gives them their places.
     pub is_change: bool,
     /// Whether the smallest comes first.
     pub is_ascending: bool,
@@ -187,8 +188,38 @@ impl Ranking {
         Some(shortlist.except(open.flat_map(|page| &page.series)))
     }
 
-    fn first(&self, apps: Vec<SeriesRollups>, sketch: &SketchConfig) -> Vec<SeriesRollups> {
-        let mut scored: Vec<_> = apps.into_iter().map(|app| (self.score(&app, sketch), app)).collect();
+    /// Returns whether a group has no events in the first period, and can be compared with its whole app instead. Totals cannot.
+    pub fn is_new_group(&self, series: &SeriesRollups) -> bool {
+        let is_total = matches!(
+            self.criterion,
+            Some(Criterion::ErrorCount | Criterion::Latency(Statistic::Count | Statistic::Sum))
+        );
+        self.is_change && !is_total && series.route.is_some() && series.of(0).is_none()
+    }
+
+    /// Returns the final ranking, in which each new group is compared with the first period of its app. `apps` are sorted by name.
+    pub fn with_new_groups(
+        &self,
+        series: Vec<SeriesRollups>,
+        apps: &[SeriesRollups],
+        sketch: &SketchConfig,
+    ) -> Vec<SeriesRollups> {
+        self.first_by(series, |group| {
+            let of_app = || apps[apps.binary_search_by(|app| app.app.cmp(&group.app)).ok()?].of(0);
+            self.score(group.of(0).or_else(of_app), group.of(self.period)?, sketch)
+        })
+    }
+
+    fn first(&self, mut apps: Vec<SeriesRollups>, sketch: &SketchConfig) -> Vec<SeriesRollups> {
+        // The app of a new group may be on another page, so the most extreme values are kept until the scan is complete.
+        let new = apps.extract_if(.., |series| self.is_new_group(series)).collect();
+        let mut first = self.first_by(apps, |app| self.score(app.of(0), app.of(self.period)?, sketch));
+        first.extend(self.first_by(new, |group| self.criterion?.of(group.of(self.period)?, sketch)));
+        first
+    }
+
+    fn first_by(&self, apps: Vec<SeriesRollups>, score: impl Fn(&SeriesRollups) -> Option<f64>) -> Vec<SeriesRollups> {
+        let mut scored: Vec<_> = apps.into_iter().map(|app| (score(&app), app)).collect();
         let directed = |order: Ordering| if self.is_ascending { order } else { order.reverse() };
         let order = |(score, one): &(Option<f64>, SeriesRollups), (others, other): &(Option<f64>, SeriesRollups)| {
             let by_name = || one.name().cmp(&other.name());
@@ -206,12 +237,16 @@ impl Ranking {
         scored.into_iter().map(|(_, app)| app).collect()
     }
 
-    fn score(&self, app: &SeriesRollups, sketch: &SketchConfig) -> Option<f64> {
+    fn score(&self, before: Option<&Rollup>, now: &Rollup, sketch: &SketchConfig) -> Option<f64> {
+        let criterion = self.criterion?;
         if self.is_change && self.small_series == SmallSeries::Discounted {
-            return discount::ratio(self.criterion?, app.of(0)?, app.of(self.period)?, sketch);
+            return discount::ratio(criterion, before?, now, sketch);
         }
-        let value = |place| self.criterion?.of(app.of(place)?, sketch);
-        let now = value(self.period)?;
-        if self.is_change { Some(now / value(0)?).filter(|ratio| !ratio.is_nan()) } else { Some(now) }
+        let value = criterion.of(now, sketch)?;
+        if self.is_change {
+            Some(value / criterion.of(before?, sketch)?).filter(|ratio| !ratio.is_nan())
+        } else {
+            Some(value)
+        }
     }
 }
