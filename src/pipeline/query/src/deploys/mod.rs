@@ -25,6 +25,7 @@ use hourmark_analysis::deploys::{self, Found, Traffic};
 use hourmark_model::domain::{AppId, Hour, LabelName, LabelValue, MINUTES, Minute, Resolution};
 use hourmark_result_rows::{Caveats, Times};
 use hourmark_scan::{AppFilter, LabelFilter, Spans, TimeFilter};
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -95,13 +96,14 @@ impl Search<'_> {
         let apps = [AppFilter::named(self.app)];
         // A version whose requests were all lost is in no list.
         let lacks = self.query.lacks_in(&apps, period.clone(), &TimeFilter::default(), self.consistency).await?;
-        let deploys = self.inspect(move |windows| list(windows, &period)).await;
+        let (deploys, versions) =
+            self.inspect(move |windows| (list(windows, &period), newest_first(windows, &period))).await;
         let mut gaps = Vec::new();
         if deploys.is_empty() {
             gaps.extend(self.query.data_gap(&apps, requested.start, self.consistency).await?);
         }
         let caveats = Caveats { gaps, coverage: lacks.coverage(Within::default(), []), ..Caveats::default() };
-        Ok(DeploysResponse { times, deploys, truncated, caveats, as_of: self.as_of })
+        Ok(DeploysResponse { times, deploys, versions, truncated, caveats, as_of: self.as_of })
     }
 
     async fn read_range(&mut self, start: Hour) -> Result<(), Error> {
@@ -120,9 +122,11 @@ impl Search<'_> {
         Ok(())
     }
 
-    /// Reads a day. While the range seems to have deploys, it reads a week more, and for a quiet app ever longer spans.
+    /// Reads a day. While the range has several versions or seems to have deploys, it reads a week more, and for a quiet app ever longer
+    /// spans.
     async fn read_history(&mut self) -> Result<(), Error> {
         let from = Minute::of(self.first);
+        let needs_order = versions_of(&self.windows).len() > 1;
         let mut samples = 0;
         let mut hours = DAY_HOURS;
         while self.first > Hour(0) {
@@ -130,7 +134,7 @@ impl Search<'_> {
             samples += added.iter().map(|window| window.samples).sum::<u64>();
             let is_enough =
                 versions_of(added).len() > FEW_VERSIONS || (hours >= WEEK_HOURS && samples >= HISTORY_SAMPLES_MIN);
-            if is_enough || !self.inspect(move |windows| has_changes(windows, from)).await {
+            if is_enough || !self.inspect(move |windows| needs_order || has_changes(windows, from)).await {
                 break;
             }
             hours = hours.saturating_mul(7);
@@ -236,6 +240,23 @@ fn has_changes(windows: &[Traffic], from: Minute) -> bool {
     deploys::find(windows, from).iter().any(|found| windows[found.took_over.unwrap_or(found.first_seen)].start >= from)
 }
 
+/// Returns the versions that have events in a period, in the order of [`DeploysResponse::versions`].
+fn newest_first(windows: &[Traffic], period: &Range<Minute>) -> Vec<String> {
+    let mut beginnings = BTreeMap::new();
+    let mut present = BTreeSet::new();
+    for window in windows {
+        let minutes = if window.resolution == Resolution::Hour { MINUTES } else { 1 };
+        let overlaps = window.start < period.end && period.start.0 < window.start.0 + minutes;
+        for (version, count) in window.counts.iter().filter(|(version, _)| version.as_str() != LabelValue::OTHER) {
+            beginnings.entry(version).or_insert((Reverse(window.start), *count));
+            present.extend(overlaps.then_some(version));
+        }
+    }
+    let mut versions = Vec::from_iter(present.into_iter().rev());
+    versions.sort_by_key(|version| beginnings[version]);
+    versions.into_iter().map(ToString::to_string).collect()
+}
+
 fn list(windows: &[Traffic], period: &Range<Minute>) -> Vec<Deploy> {
     let within = |index: usize| windows.get(index).filter(|window| period.contains(&window.start));
     let describe = |found: Found<'_>| {
@@ -246,6 +267,7 @@ fn list(windows: &[Traffic], period: &Range<Minute>) -> Vec<Deploy> {
             first_seen: first.start.to_string(),
             took_over: lead.map(|window| window.start.to_string()),
             previous: found.previous.map(ToString::to_string),
+            rollback: found.is_rollback,
             resolution: first.resolution.max(lead.unwrap_or(first).resolution),
         })
     };

@@ -15,6 +15,10 @@ pub struct DeploysResponse {
     pub times: Times,
     /// The deploys that began in the time range, oldest first.
     pub deploys: Vec<Deploy>,
+    /// The versions that have events in the time range, the newest first. Their first events decide, also those in the history before the
+    /// range. Of two versions that begin in the same window, the one with fewer events counts as newer.
+    #[serde(default)]
+    pub versions: Vec<String>,
     /// Whether `from` is later than requested, because the range has too many versions or is longer than 400 days. To
     /// get earlier deploys, pass `from` as `to`.
     pub truncated: bool,
@@ -43,6 +47,9 @@ pub struct Deploy {
     pub took_over: Option<String>,
     /// The version that had the majority before, or null if there was none.
     pub previous: Option<String>,
+    /// True if the version has returned in a rollback, and otherwise absent.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rollback: bool,
     /// The precision of both times: `1m`, or `1h` if minutes are not available.
     pub resolution: Resolution,
 }
