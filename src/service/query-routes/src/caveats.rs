@@ -9,7 +9,7 @@ use utoipa::{PartialSchema as _, ToSchema as _};
 const FIELDS: [(&str, &[&str]); 14] = [
     ("AppsAnswer", &["gaps"]),
     ("AttentionResponse", &["gaps"]),
-    ("CallsResponse", &["gaps", "cut"]),
+    ("CallsResponse", &["gaps", "compared", "cut"]),
     ("CompareResponse", &["selected", "cut", "coverage"]),
     ("DeploysResponse", &["gaps", "coverage"]),
     ("ExemplarsResponse", &["gaps"]),

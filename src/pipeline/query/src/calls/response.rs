@@ -82,6 +82,10 @@ pub struct PerRequest {
     pub calls_per_request: Option<f64>,
     /// The same for the total time. Parallel calls add up.
     pub ms_per_request: Option<f64>,
+    /// `ms_per_request` in the earlier range. Present only with `compare`, and if the route had any calls in that range.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub earlier_ms_per_request: Option<f64>,
     /// The part of the app's calls with this target or operation whose route is unknown, from 0 to 1. Present only with `route`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -172,6 +176,7 @@ impl PerRequest {
         PerRequest {
             calls_per_request: requests.map(|requests| count as f64 / requests as f64),
             ms_per_request: requests.map(|requests| ms_from_ns(sum_ns) / requests as f64),
+            earlier_ms_per_request: None,
             unattributed_share: None,
         }
     }

@@ -198,6 +198,7 @@ impl Amount {
         PerRequest {
             calls_per_request: requests.map(|requests| self.count / requests as f64),
             ms_per_request: requests.map(|requests| self.ns / NS_PER_MS as f64 / requests as f64),
+            earlier_ms_per_request: None,
             unattributed_share: Some(unattributed_share),
         }
     }

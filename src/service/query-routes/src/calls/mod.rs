@@ -1,8 +1,11 @@
 //! `GET /v1/calls`: lists the outgoing calls of an app, its callers, or the whole graph.
 
+mod change;
+
 use super::app;
 use super::parameters::{
-    AFTER, CONSISTENCY, DATE, FROM, HOUR, IF_NONE_MATCH, LAST, QUANTILES, TO, TZ, consistency, measures, time_range,
+    AFTER, COMPARE, CONSISTENCY, DATE, FROM, HOUR, IF_NONE_MATCH, LAST, QUANTILES, TO, TZ, consistency, measures,
+    time_range,
 };
 use super::replies::{NOT_MODIFIED, TIMED_OUT, cacheable};
 use super::respond::{Exchange, to_problem};
@@ -71,6 +74,7 @@ pub(super) const ROUTES: &[Endpoint<Query>] = &[Endpoint {
         ROUTE,
         DATE,
         HOUR,
+        COMPARE.noting("It requires `route`. The calls whose time per request has risen notably then come first."),
     ],
     payload: None,
     replies: &[cacheable::<CallsResponse>("The calls, which may be none"), NOT_MODIFIED, BAD_PARAMETER, TIMED_OUT],
@@ -83,18 +87,27 @@ async fn calls(query: Query, Incoming { caller, parameters, headers, .. }: Incom
         let given = parameters.read()?;
         given.get(&CALLEE).map(AppId::check).transpose().map_err(|error| Problem::bad_parameter("callee", error))?;
         let out_of_scope = OutOfScope::Calls.gap(caller.0.scope()).filter(|_| !given.has(&APP_ID));
+        if given.has(&COMPARE) && !given.has(&ROUTE) {
+            return Err(Problem::bad_parameter("compare", "requires `route`"));
+        }
+        let range = time_range(&query, &given)?.or_last(Duration::from_hours(1)).or_until_now();
+        let (before, range) = range.with_earlier(given.get(&COMPARE))?;
         let selection = CallSelection {
             operations_max: operations_max(given.get(&OPERATIONS), given.has(&APP_ID), exchange.encoding)?,
             route: given.get(&ROUTE).map(|name| route(name, given.has(&APP_ID))).transpose()?,
             callers: apps(&caller, given.owned(&APP_ID), given.owned(&PREFIX), None)?,
             callee: given.owned(&CALLEE).map(|name| app(&caller, None, Some(name))).transpose()?,
             scope: caller.0.scope().cloned().unwrap_or_else(Scope::all),
-            range: time_range(&query, &given)?.or_last(Duration::from_hours(1)).or_until_now(),
+            range,
             measures: measures(&query, &given)?,
             limit: given.count(&LIMIT)?,
         };
         let consistency = consistency(&query, &given)?;
-        let (mut list, as_of) = query.calls(&selection, &consistency).await.map_err(|error| to_problem(&error))?;
+        let found = match before {
+            Some(before) => Box::pin(change::compared(&query, &selection, before, &consistency)).await,
+            None => query.calls(&selection, &consistency).await,
+        };
+        let (mut list, as_of) = found.map_err(|error| to_problem(&error))?;
         list.caveats.gaps.extend(out_of_scope);
         let encoding = exchange.encoding;
         let body = query.compute(move || encoding.write(&list)).await;
