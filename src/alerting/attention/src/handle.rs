@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use hourmark_detect::Known;
+use hourmark_detect::{Finding, Known};
 use hourmark_query::Query;
 use std::sync::Arc;
 
@@ -12,6 +12,9 @@ pub type AskEvaluator = Arc<dyn Fn(Bytes) -> BoxFuture<'static, Option<Bytes>> +
 /// Returns why no app may be checked for problems at the moment.
 pub type DetectionPause = Arc<dyn Fn() -> Option<String> + Send + Sync>;
 
+/// Returns whether a mute covers a problem at the moment.
+type IsMuted = Arc<dyn Fn(&Finding) -> bool + Send + Sync>;
+
 /// Lists problems at this node. Cheap to clone.
 #[derive(Clone)]
 pub struct Attention {
@@ -19,13 +22,20 @@ pub struct Attention {
     /// Returns the incidents and objectives of the cluster.
     pub(crate) known: Arc<dyn Fn() -> Arc<Known> + Send + Sync>,
     pub(crate) evaluator: Option<AskEvaluator>,
+    pub(crate) is_muted: IsMuted,
     detection_pause: Option<DetectionPause>,
 }
 
 impl Attention {
     /// Returns a handle that reads through `query`, and knows no incidents.
     pub fn new(query: Query) -> Attention {
-        Attention { query, known: Arc::new(Arc::default), evaluator: None, detection_pause: None }
+        Attention {
+            query,
+            known: Arc::new(Arc::default),
+            evaluator: None,
+            is_muted: Arc::new(|_| false),
+            detection_pause: None,
+        }
     }
 
     /// Returns a handle whose lists include the cluster's incidents and objectives, and can come from the evaluator.
@@ -36,6 +46,12 @@ impl Attention {
         evaluator: AskEvaluator,
     ) -> Attention {
         Attention { known, evaluator: Some(evaluator), ..self }
+    }
+
+    /// Returns a handle whose lists say which incidents are muted.
+    #[must_use]
+    pub fn with_mutes(self, is_muted: impl Fn(&Finding) -> bool + Send + Sync + 'static) -> Attention {
+        Attention { is_muted: Arc::new(is_muted), ..self }
     }
 
     /// Returns a handle that checks no app for problems while `reason` returns a sentence.

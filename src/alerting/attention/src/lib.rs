@@ -116,10 +116,13 @@ fn list(report: Report, scope: Option<&Scope>, at: EventTime, limit: usize) -> A
     let listed: BTreeSet<_> = problems.iter().map(|(finding, _)| &finding.app).collect();
     let watched = report.watched.iter().filter(|finding| !listed.contains(&finding.app));
     let silent_count = problems.iter().filter(|(finding, _)| finding.problem == Problem::Silent).count();
+    let checked: BTreeSet<_> = report.apps.iter().collect();
     let entry = |(finding, id): &(Finding, Option<IncidentId>)| AttentionApp {
         finding: finding.into(),
         acknowledged: id.and_then(|id| acknowledgements.get(&id).cloned()),
         id: id.map(|id| id.to_string()),
+        muted: false,
+        measured_at: checked.contains(&finding.app).then(|| to_second(at)),
         severity: None,
         notice: None,
     };

@@ -3,14 +3,17 @@
 use super::{APPS_MAX, AttentionApp, AttentionResponse};
 use crate::handle::Attention;
 use hourmark_auth::Scope;
-use hourmark_detect::{Incident, IncidentView, Known};
+use hourmark_detect::{Closure, Incident, IncidentView, Known};
 use hourmark_model::domain::{EventTime, Minute};
 use hourmark_result_rows::{Gap, GapReason};
 use hourmark_scan::AppFilter;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// A list of a time within this span shows the mutes. It is longer than any check takes.
+const PRESENT_MS: u64 = 60_000;
+
 impl Attention {
-    /// Adds the severities, the other incidents of these apps that were open at a time, and the gap of an outage.
+    /// Adds the severities and mutes, the other incidents of these apps that were open at a time, and the gap of an outage.
     pub fn with_records(
         &self,
         mut list: AttentionResponse,
@@ -18,7 +21,9 @@ impl Attention {
         scope: Option<&Scope>,
         at: EventTime,
     ) -> AttentionResponse {
-        let known = (self.known)().at(at);
+        let records = (self.known)();
+        let known = records.at(at);
+        let is_present = at.0 + PRESENT_MS >= self.query.conditions().now().0;
         list.caveats.gaps.extend(grace_gap(&known, at));
         // A notice can name any app.
         let is_selected = |incident: &Incident| {
@@ -27,9 +32,16 @@ impl Attention {
                 && apps.iter().any(|filter| filter.has(incident.finding.app.as_str()))
         };
         let open = known.incidents.into_iter().filter(is_selected);
-        let mut open = BTreeMap::from_iter(open.map(|incident| (incident.id.to_string(), entry(incident, scope))));
+        let mut open = BTreeMap::from_iter(open.map(|incident| {
+            let muted = is_present && (self.is_muted)(&incident.finding);
+            let closure =
+                records.incidents.iter().find(|record| record.id == incident.id).and_then(|record| record.closure);
+            (incident.id.to_string(), AttentionApp { muted, ..entry(incident, closure, scope) })
+        }));
         for listed in &mut list.apps {
-            listed.severity = listed.id.as_ref().and_then(|id| open.remove(id)?.severity);
+            let Some(recorded) = listed.id.as_ref().and_then(|id| open.remove(id)) else { continue };
+            listed.severity = recorded.severity;
+            listed.muted = recorded.muted;
         }
 
         let is_cut = (list.apps.len() as u64) < list.flagged_count;
@@ -55,8 +67,24 @@ fn grace_gap(known: &Known, at: EventTime) -> Option<Gap> {
     (outages.first..until).contains(&at).then(|| Gap::new(GapReason::Outage, detail()))
 }
 
-fn entry(mut incident: Incident, scope: Option<&Scope>) -> AttentionApp {
+/// `later_closure` is present if the incident has ended since the time of the list.
+fn entry(mut incident: Incident, later_closure: Option<Closure>, scope: Option<&Scope>) -> AttentionApp {
     incident.finding.conceal(|app| scope.is_some_and(|scope| !scope.has(app.as_str())));
-    let IncidentView { id, finding, severity, notice, acknowledged, .. } = IncidentView::from(&incident);
-    AttentionApp { finding, id: Some(id), acknowledged, severity: Some(severity), notice }
+    let IncidentView { id, mut finding, severity, notice, acknowledged, .. } = IncidentView::from(&incident);
+    // The latest numbers of such a record describe its recovery, and not the time of the list.
+    if later_closure.is_some() {
+        let worst = IncidentView::from(&Incident { closure: later_closure, ..incident }).finding;
+        finding.current = worst.current;
+        finding.usual = worst.usual;
+        finding.detail = worst.detail;
+    }
+    AttentionApp {
+        finding,
+        id: Some(id),
+        acknowledged,
+        muted: false,
+        measured_at: None,
+        severity: Some(severity),
+        notice,
+    }
 }

@@ -63,7 +63,15 @@ pub struct AttentionApp {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub acknowledged: Option<Acknowledgement>,
-    /// `critical` or `warning`. Present only if the problem has an incident.
+    /// True if a mute keeps receivers from hearing of its incident, and otherwise absent. A past list does not know mutes.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub muted: bool,
+    /// When the numbers were measured, in UTC. Absent if they are those of the incident's record, which follows only large changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(format = DateTime, nullable = false)]
+    pub measured_at: Option<String>,
+    /// `critical` or `warning`. Present only if the problem has an incident. A past list has the highest severity that the incident has
+    /// reached, also after that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false, example = "critical")]
     pub severity: Option<String>,

@@ -35,8 +35,10 @@ pub fn start(
     let incidents =
         Incidents::new(environment, cluster, &format!("{scheme}://{http_address}"), exemplars_of(query.clone()));
     let recorded = incidents.clone();
+    let muting = incidents.clone();
     let attention = Attention::new(query)
         .with_detection_pause(pause)
+        .with_mutes(move |finding| muting.state().is_muted(finding, muting.now()))
         .with_incidents(Arc::new(move || recorded.known()), evaluator_of(cluster.clone()));
     let settings = CurrentSettings::new(cluster, environment);
     let inputs = Arc::new(Inputs { attention: attention.clone(), cluster: cluster.clone(), settings });
