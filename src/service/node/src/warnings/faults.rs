@@ -17,7 +17,7 @@ pub fn all(clock: &WallClock, cluster: &Cluster, store: &Store) -> Vec<(&'static
     let kept = cluster.kept_replicas().into_iter().map(|reason| format!("{reason}; `hourmark verify` has the details"));
     let all = [
         ("clock_wrong", Vec::from_iter(wrong_clock(clock))),
-        ("expiry_held", Vec::from_iter(held_expiry(clock, cluster))),
+        ("expiry_held", Vec::from_iter(held_expiry(clock, cluster).filter(|_| can_confirm_time(cluster)))),
         ("log_clock_ahead", Vec::from_iter(log_clock_ahead(store))),
         ("files_damaged", damage(store)),
         ("replica_kept", kept.collect()),
@@ -32,6 +32,9 @@ pub async fn log_held_expiry(clock: WallClock, cluster: Cluster) {
     let mut was_held = false;
     loop {
         tokio::time::sleep(LOG_INTERVAL).await;
+        if !can_confirm_time(&cluster) {
+            continue;
+        }
         let reason = held_expiry(&clock, &cluster);
         match (&reason, was_held) {
             (Some(reason), false) => tracing::warn!(reason, "expiry is held back"),
@@ -40,6 +43,11 @@ pub async fn log_held_expiry(clock: WallClock, cluster: Cluster) {
         }
         was_held = reason.is_some();
     }
+}
+
+/// Without a majority, even a correct clock stays unconfirmed, and the warning about the majority names the cause.
+fn can_confirm_time(cluster: &Cluster) -> bool {
+    cluster.has_only_clock() || cluster.status().metadata_leader.is_some()
 }
 
 fn wrong_clock(clock: &WallClock) -> Option<String> {

@@ -222,7 +222,11 @@ impl WarningSource for Warnings {
         others.remove(&self.cluster.node_id());
         let own = self.own().into_iter().map(|NodeWarning { code, detail, node }| (code, detail, node));
         let distinct: BTreeSet<_> = others.into_values().flat_map(|report| report.warnings).chain(own).collect();
-        distinct.into_iter().map(|(code, detail, node)| NodeWarning { code, detail, node }).collect()
+        let mut all =
+            Vec::from_iter(distinct.into_iter().map(|(code, detail, node)| NodeWarning { code, detail, node }));
+        // A lost majority causes some of the other warnings.
+        all.sort_by_key(|warning| warning.code != METADATA_UNAVAILABLE);
+        all
     }
 }
 
