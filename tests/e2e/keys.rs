@@ -104,6 +104,7 @@ fn no_operation_passes_without_a_key_that_is_meant_for_it() {
         "DELETE /v1/apps",
         "GET /v1/apps",
         "GET /v1/attention",
+        "GET /v1/availability",
         "GET /v1/calls",
         "POST /v1/calls",
         "GET /v1/compare",

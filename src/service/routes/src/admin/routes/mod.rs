@@ -1,5 +1,6 @@
 //! The routes for operators.
 
+mod availability;
 mod commands;
 pub mod corrections;
 pub mod erase;
@@ -105,7 +106,7 @@ const ROUTES: &[Endpoint<Admin>] = &[
 ];
 
 const TABLES: &[&[Endpoint<Admin>]] =
-    &[ROUTES, metrics::ROUTES, replication::ROUTES, quarantine::ROUTES, nodes::ROUTES];
+    &[ROUTES, availability::ROUTES, metrics::ROUTES, replication::ROUTES, quarantine::ROUTES, nodes::ROUTES];
 
 /// All routes of this module.
 pub fn endpoints(source: Arc<dyn Source>, metrics: Metrics) -> Endpoints {
@@ -421,6 +422,12 @@ mod tests {
         assert_eq!(order("PUT", "/v1/nodes/1/drain").await.refusal(), (409, "last_node".to_owned()));
         assert_eq!(order("PUT", "/v1/nodes/first/drain").await.refusal(), (400, "bad_parameter".to_owned()));
         assert_eq!(order("DELETE", "/v1/nodes/1/drain").await.json(), json!({"id": 1, "standing": "active"}));
+    }
+
+    #[tokio::test]
+    async fn an_outage_of_some_partitions_says_so() {
+        let outage = json!({"cause": "1 of 2 partitions without a leader", "effect": "new events for some apps are not accepted"});
+        assert_eq!(ask(&router(None), "/v1/availability").await.json(), json!({"outage": outage}));
     }
 
     #[tokio::test]
