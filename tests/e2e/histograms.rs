@@ -161,6 +161,12 @@ fn every_result_of_a_switched_app_says_so_after_switching_back_and_after_a_resto
 
         let promql = "/api/v1/query?time=2027-01-05T09:00:00Z&query=increase(hourmark_requests_total%5B2h%5D)";
         assert!(node.query(promql)["warnings"].to_string().contains("from_buckets"));
+        for (format, has_label) in [("table", false), ("csv", true)] {
+            let command =
+                format!("labels node-json --from 2027-01-05 --to 2027-01-06 -o {format} --server {}", node.http);
+            let output = hourmark(&Vec::from_iter(command.split(' ')));
+            assert_eq!(String::from_utf8_lossy(&output.stdout).contains("from_buckets"), has_label, "{output:?}");
+        }
         for command in ["query node-json", "top", "export"] {
             let range = ["--from", "2027-01-05", "--to", "2027-01-06", "--server", &node.http];
             let output = hourmark(&command.split(' ').chain(range).collect::<Vec<_>>());

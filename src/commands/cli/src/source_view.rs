@@ -4,6 +4,8 @@ use hourmark_admin_api::{SourceState, SourceStatus};
 use hourmark_console::output::Table;
 use hourmark_model::format::PrometheusSource;
 
+const TOPIC_COLUMN: usize = 1;
+
 /// Returns a row for each source. `node` formats a node number.
 pub fn table(sources: &[SourceStatus], node: impl Fn(u64) -> String) -> Table {
     let columns =
@@ -29,6 +31,17 @@ pub fn table(sources: &[SourceStatus], node: impl Fn(u64) -> String) -> Table {
         row[..count].to_vec()
     }));
     table
+}
+
+/// Returns the table as text for a terminal. Only Kafka sources have topics.
+pub fn text(sources: &[SourceStatus], node: impl Fn(u64) -> String) -> String {
+    let mut table = table(sources, node);
+    if !sources.is_empty() && sources.iter().all(|source| source.prometheus.is_some()) {
+        for row in table.rows.iter_mut().chain([&mut table.header]) {
+            row.remove(TOPIC_COLUMN);
+        }
+    }
+    table.fitted(1)
 }
 
 /// Says why a source that should run does not.
@@ -63,4 +76,20 @@ fn rejections(source: &SourceStatus) -> Option<String> {
          see examples",
         source.name
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn only_a_list_with_a_kafka_source_has_topics() {
+        let kafka = json!({"name": "api", "topic": "requests", "state": "running"});
+        let status = json!({"skipped": [], "left_out": [], "advice": []});
+        let prometheus = json!({"name": "shop", "topic": "", "state": "running", "prometheus": status});
+        let sources: [SourceStatus; 2] = serde_json::from_value(json!([prometheus, kafka])).unwrap();
+        let has_topics = |sources| text(sources, |id| id.to_string()).contains("topic");
+        assert_eq!([has_topics(&sources[..1]), has_topics(&sources)], [false, true]);
+    }
 }

@@ -64,7 +64,10 @@ async fn execute(arguments: &Arguments) -> Outcome {
         (list.times, values, list.truncated, list.caveats)
     } else {
         let list: LabelsResponse = serde_json::from_str(response.get()).map_err(unreadable)?;
-        let names = Vec::from_iter(list.labels.into_iter().map(|entry| (entry.name, entry.count)));
+        // Hourmark adds this label itself, and only programs need it.
+        let is_shown = |name: &str| name != LabelName::FROM_BUCKETS || arguments.output.format() != Format::Table;
+        let labels = list.labels.into_iter().filter(|entry| is_shown(&entry.name));
+        let names = Vec::from_iter(labels.map(|entry| (entry.name, entry.count)));
         (list.times, names, list.truncated, list.caveats)
     };
     let times = clock.range(&times);

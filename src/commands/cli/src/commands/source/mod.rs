@@ -372,7 +372,7 @@ impl List {
         output::print(&match self.output.format() {
             Format::Table => {
                 let names = NodeNames::fetch(&client).await;
-                source_view::table(&statuses, |node| names.name(node)).fitted(1)
+                source_view::text(&statuses, |node| names.name(node))
             }
             Format::Csv => source_view::table(&statuses, |node| node.to_string()).to_csv(),
             Format::Json => json(&Listed { all: &all, records: &records }),

@@ -41,7 +41,7 @@ impl Status {
         partitions.header.iter_mut().for_each(|name| *name = name.replace("_offset", "").replace("_events", ""));
         let sources = match self.sources.is_empty() {
             true => String::new(),
-            false => format!("\n{}", source_view::table(&self.sources, |id| self.names.name(id)).fitted(1)),
+            false => format!("\n{}", source_view::text(&self.sources, |id| self.names.name(id))),
         };
         format!(
             "cluster {}{level}\n{alive} of {} nodes alive, {led} of {} partitions have a leader{notes}\n\n{}{}\n{}{sources}",
