@@ -32,7 +32,7 @@ def a_report_is_one_file_with_charts_in_seconds_and_a_comparison(page: Page) -> 
         page.goto(html.as_uri())
     expect(tile(page, "p95")).to_have_text("300 ms")
     expect(tile(page, "Rate")).to_have_text("10 /s")
-    expect(page.locator(".conditions")).to_contain_text("Failed --fail-if 'p95>200ms'")
+    expect(page.locator(".conditions").first).to_contain_text("Failed --fail-if 'p95>200ms'")
     expect(chart(page, "Response time")).to_have_attribute("aria-valuemax", "120")
     expect(chart(page, "Response time")).to_have_attribute("aria-valuetext", re.compile("p95, baseline 100 ms"))
     expect(chart(page, "Response time heatmap")).to_be_visible()
@@ -51,6 +51,7 @@ def a_report_is_one_file_with_charts_in_seconds_and_a_comparison(page: Page) -> 
 def the_report_of_a_cluster_lists_what_got_worse_as_text(page: Page) -> None:
     day = 86_400_000
     events = [Event(MARKUP, START + 60_000 * n - ago * day, ms, 200, "/cart") for ago, ms in ((1, 100), (0, 300)) for n in range(1440)]
+    events += [Event(MARKUP, START + 60_000 * n - ago * day, 100, 200) for ago in (1, 0) for n in range(5)]
     with tempfile.TemporaryDirectory() as directory, cluster(1, REPORT_PORT) as made:
         html = Path(directory, "report.html")
         send(made.urls[0], events)
@@ -59,10 +60,12 @@ def the_report_of_a_cluster_lists_what_got_worse_as_text(page: Page) -> None:
         page.goto(html.as_uri())
     expect(page.locator(".coverage")).to_contain_text("all apps from 2025-03-10 13:00 to 2025-03-11 13:00 Europe/Berlin")
     expect(page.get_by_text("100% of the requests took less than 400 ms.")).to_be_visible()
-    expect(page.get_by_role("list", name="What got worse").locator("bdi")).to_have_text([MARKUP, f"{MARKUP} · /cart"])
+    expect(page.get_by_role("list", name="What got worse").locator("bdi")).to_have_text([MARKUP, "/cart"])
+    expect(page.locator(".card h2").first).to_have_text("What got worse")
     expect(chart(page, "Response time")).to_be_visible()
     click(page, MARKUP)
     expect(cells(page, "/cart").first).to_have_text("1,440")
+    expect(page.get_by_text("5 requests had no route.")).to_be_visible()
     expect(page.locator("img")).to_have_count(0)
 
 
@@ -82,14 +85,69 @@ def the_only_regression_comes_first_and_long_names_are_whole(page: Page) -> None
         page.goto(html.as_uri())
     rows = page.get_by_role("table", name="Differences").locator("tbody tr")
     expect(rows).to_have_count(50)
-    expect(rows.filter(has_text="higher")).to_have_text([re.compile("^shopError rate"), re.compile(f"{route(30)}Error rate0%30%")])
-    expect(rows.nth(1)).to_contain_text(route(30))
+    expect(rows.filter(has_text="higher")).to_have_text([re.compile(f"{route(30)}Error rate0%30%"), re.compile("^shopError rate")])
+    expect(rows.first).to_contain_text(route(30))
     size = page.viewport_size
     for width in 390, 1280:
         page.set_viewport_size({"width": width, "height": 800})
         cut = "names => names.filter(name => name.scrollWidth > name.clientWidth + 1 || name.scrollHeight > name.clientHeight + 1).length"
         assert page.locator(".name, .name div, .name div > a").evaluate_all(cut) == 0, width
     page.set_viewport_size(size)
+
+
+def route_name(number: int) -> str:
+    """Digits would be taken for an ID."""
+    return "/" + str(number).translate(str.maketrans("0123456789", "klmnopqrst"))
+
+
+def open_comparison(page: Page, before: list[Event], now: list[Event]) -> None:
+    with tempfile.TemporaryDirectory() as directory:
+        baseline, html = Path(directory, "old.ndjson"), Path(directory, "report.html")
+        baseline.write_text(ndjson(before))
+        command = [harness.BINARY, "report", "--baseline", baseline, "--html", html]
+        subprocess.run(command, input=ndjson(now), capture_output=True, text=True, check=True)
+        page.goto(html.as_uri())
+
+
+def spread(route: str, count: int, took_ms: int = 50, failing_tenths: int = 0, app: str = "shop") -> list[Event]:
+    """Returns requests that fill a minute evenly."""
+    statuses = (500 if n * failing_tenths % 10 < failing_tenths else 200 for n in range(count))
+    return [Event(app, START + 60_000 * n // count, took_ms, status, route) for n, status in enumerate(statuses)]
+
+
+def the_least_busy_of_many_rows_is_listed_if_it_got_worse(page: Page) -> None:
+    routes = [event for number in range(229) for event in spread(route_name(number), 61)]
+    apps = [event for number in range(205) for event in spread("/", 61, app=f"app{route_name(number)[1:]}")]
+    before = spread("/refund", 60) + spread("/", 60, app="small")
+    now = spread("/refund", 60, failing_tenths=5) + spread("/", 60, took_ms=100, app="small")
+    open_comparison(page, routes + apps + before, routes + apps + now)
+    expect(page.get_by_role("list", name="What got worse").locator("bdi")).to_have_text(["shop", "/refund", "small"])
+    expect(page.get_by_role("table", name="Differences").locator("tbody tr").first).to_contain_text("/refundError rate0%50%")
+    expect(page.get_by_text("Showing 201: the busiest, and those that got worse or fail most.")).to_be_visible()
+    expect(cells(page, "small").first).to_have_text("60")
+    click(page, "shop")
+    expect(page.get_by_role("heading", name="230 routes")).to_be_visible()
+    expect(page.get_by_role("heading", name=re.compile("^At least .* beyond chance"))).to_be_visible()
+    expect(cells(page, "/refund").first).to_have_text("60")
+
+
+def what_got_worse_is_on_the_first_screen_with_the_largest_rise_first(page: Page) -> None:
+    before = [event for number in range(35) for event in spread(route_name(number), 300)]
+    tenths = {0: 2, 1: 9, 2: 1, 3: 5}
+    now = [event for number in range(35) for event in spread(route_name(number), 300, failing_tenths=tenths.get(number, 0))]
+    open_comparison(page, before, now + spread("/export", 1200, took_ms=2000))
+    worse = page.get_by_role("list", name="What got worse")
+    expect(worse.locator("bdi")).to_have_text(["shop", route_name(1), route_name(3), "/export"])
+    expect(worse).to_contain_text("5 routes got worse, these 3 most")
+    expect(worse).to_be_in_viewport(ratio=1)
+    rises = page.get_by_role("table", name="Differences").locator("tbody tr", has_text="from 0").locator("th")
+    expect(rises).to_have_text([*(f"shop · {route_name(number)}" for number in (1, 3, 0, 2)), "shop"])
+
+
+def runs_that_do_not_match_are_not_called_free_of_regressions(page: Page) -> None:
+    open_comparison(page, spread("/", 60, app="old"), spread("/cart", 60, app="new"))
+    expect(page.get_by_role("heading", name="The runs cannot be compared")).to_be_visible()
+    expect(page.get_by_role("heading", name="What got worse")).to_have_count(0)
 
 
 def a_timeline_shows_a_pause_and_a_solid_leader_only_while_it_can_commit(page: Page) -> None:
@@ -145,6 +203,9 @@ TESTS = [
     a_report_is_one_file_with_charts_in_seconds_and_a_comparison,
     the_report_of_a_cluster_lists_what_got_worse_as_text,
     the_only_regression_comes_first_and_long_names_are_whole,
+    the_least_busy_of_many_rows_is_listed_if_it_got_worse,
+    what_got_worse_is_on_the_first_screen_with_the_largest_rise_first,
+    runs_that_do_not_match_are_not_called_free_of_regressions,
     a_timeline_shows_a_pause_and_a_solid_leader_only_while_it_can_commit,
     a_leader_is_hatched_while_its_own_replicas_cannot_write,
 ]

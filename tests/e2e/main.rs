@@ -65,5 +65,6 @@ mod uncounted;
 mod unmounted;
 mod untimed;
 mod upgrade;
+mod weekly_report;
 mod workers;
 mod zones;

@@ -56,7 +56,7 @@ fn the_report_of_a_week_names_what_got_worse_and_what_it_cannot_know() {
         "`all apps` from 2026-03-09 00:00 to 2026-03-16 00:00 UTC",
         "Total: count 8050,",
         "- Stopped: `*old*` has no requests",
-        "- Worse: `shop · /cart` average 100 → 300 ms,",
+        "- Worse: `shop` average 100 → 300 ms,",
         "- Missed: `shop` 99%: ",
         "Nothing is visible, but the list may be incomplete.",
     ] {

@@ -23,7 +23,7 @@ const REASONS_MAX: usize = 20;
 const BASELINES_ADVISED: usize = 3;
 
 /// No change of a row with fewer requests is beyond chance.
-const ROW_REQUESTS_MIN: u64 = 5;
+pub const ROW_REQUESTS_MIN: u64 = 5;
 
 /// Requests are spread over one-off paths if at least this many such rows have this share of them.
 const ONE_OFF_ROWS_MIN: usize = 10;

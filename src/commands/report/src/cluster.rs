@@ -1,13 +1,14 @@
 //! Prints the report of a cluster's time range, which `hourmark-cli` has fetched, in the tables and on the page of a run.
 
-use super::document::{AppEntry, Document, Entry, Highlights, Provenance, RouteEntry};
+use super::document::{AppEntry, Document, Entry, Provenance, RouteEntry};
 use super::page::{Charts, PageData};
+use super::sections::Highlights;
 use super::verdict::{self, Format};
 use hourmark_console::failure::Outcome;
 use hourmark_console::output::row::Row;
-use hourmark_model::domain::Route;
 use hourmark_query::response::overview::Point;
 use hourmark_result_rows::{Comparison, Measured, Times};
+use std::collections::BTreeMap;
 
 /// What a cluster has reported about a time range.
 pub struct ClusterReport {
@@ -19,10 +20,12 @@ pub struct ClusterReport {
     pub compared: Option<Period>,
     /// All selected apps together.
     pub total: Row,
-    /// The busiest apps.
+    /// The apps of the tables.
     pub apps: Ranked,
-    /// The busiest routes of all apps.
+    /// Their routes in the tables.
     pub routes: Ranked,
+    /// What all routes of each of these apps add up to.
+    pub app_routes: BTreeMap<String, AppRoutes>,
     /// What comes before the tables.
     pub highlights: Highlights,
 }
@@ -35,9 +38,20 @@ pub struct Period {
     pub text: String,
 }
 
-/// The first rows of a ranking.
+/// All routes of an app, including those that the tables leave out.
+#[derive(Debug, Clone, Copy)]
+pub struct AppRoutes {
+    /// Their number.
+    pub count: u64,
+    /// The requests of the app that have none of them.
+    pub count_without_route: u64,
+    /// Whether some routes count as `(other)`.
+    pub has_overflow: bool,
+}
+
+/// Some rows of a ranking.
 pub struct Ranked {
-    /// The rows. For a page, those of apps need histograms.
+    /// The rows, the busiest first. The page shows the histograms that those of apps have.
     pub rows: Vec<Row>,
     /// The number of rows without a limit.
     pub count: u64,
@@ -75,6 +89,7 @@ impl ClusterReport {
         let mut of_apps = curves.apps.into_iter();
         let page = PageData {
             report: self.document(),
+            sections: self.highlights.sections_for_people(),
             step_ms: curves.step_ms,
             baseline_step_ms: None,
             has_selected_hours: curves.has_selected_hours,
@@ -119,13 +134,14 @@ impl ClusterReport {
             entry: self.routes.entry(row),
             change: self.change(row),
         }));
+        let all = self.app_routes[&app.context.app_id];
         AppEntry {
             app_id: &app.context.app_id,
             entry: self.apps.entry(app),
             change: self.change(app),
-            route_count: routes.len(),
-            count_without_route: None,
-            overflowed: routes.iter().any(|route| route.route == Route::OTHER),
+            route_count: all.count as usize,
+            count_without_route: all.count_without_route,
+            overflowed: all.has_overflow,
             routes,
         }
     }

@@ -5,6 +5,8 @@ use super::check::Evaluation;
 use super::examples::ExampleLists;
 use super::matching::mismatch;
 use super::run::{App, Row, Run};
+use super::sections::Highlights;
+use hourmark_console::output::row::{self, Context};
 use hourmark_model::domain::{EventTime, Rollup, Route};
 use hourmark_model::zone::Zone;
 use hourmark_query::judge::Judge;
@@ -45,53 +47,6 @@ pub struct Document<'a> {
     pub highlights: Option<&'a Highlights>,
 }
 
-/// What the report of a cluster says before its tables.
-#[derive(Serialize)]
-pub struct Highlights {
-    /// The time zone of its texts.
-    pub tz: String,
-    /// What limits the meaning of its numbers. These sentences have no stored text.
-    pub notes: Vec<String>,
-    /// Its lists.
-    pub sections: Vec<Section>,
-}
-
-/// A list, such as that of the incidents.
-#[derive(Serialize)]
-pub struct Section {
-    /// Its heading.
-    pub title: &'static str,
-    /// The most important first.
-    pub items: Vec<Item>,
-    /// Sentences about what it lacks. They have no stored text.
-    pub notes: Vec<String>,
-}
-
-/// An entry of a [`Section`].
-#[derive(Serialize)]
-pub struct Item {
-    /// One or two words, such as `Missed`.
-    pub status: &'static str,
-    /// The color of the status.
-    pub tone: Tone,
-    /// What it is about. Only this field may have stored text, which every output must keep from becoming markup.
-    pub subject: String,
-    /// Its numbers or times.
-    pub detail: String,
-}
-
-/// Whether an [`Item`] is good news.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Tone {
-    /// It is known to be bad.
-    Bad,
-    /// It may be bad.
-    Warn,
-    /// It is known to be good.
-    Good,
-}
-
 /// Where and when the events of a run are from.
 #[derive(Serialize)]
 pub struct Provenance<'a> {
@@ -129,10 +84,9 @@ pub struct AppEntry<'a> {
     pub entry: Entry,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change: Option<Comparison>,
+    /// Includes the routes that `routes` leaves out.
     pub route_count: usize,
-    /// Unknown in the report of a cluster, which may list only some routes.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub count_without_route: Option<u64>,
+    pub count_without_route: u64,
     pub overflowed: bool,
     /// The busiest first.
     pub routes: Vec<RouteEntry<'a>>,
@@ -194,6 +148,24 @@ impl<'a> Document<'a> {
         }
     }
 
+    /// Returns each app, followed by its routes.
+    pub fn rows(&self) -> Vec<row::Row> {
+        let mut rows = Vec::new();
+        for app in &self.apps {
+            let routes = app.routes.iter().map(|route| (Some(route.route), &route.entry, &route.change));
+            for (route, entry, change) in [(None, &app.entry, &app.change)].into_iter().chain(routes) {
+                let context = Context {
+                    app_id: app.app_id.to_owned(),
+                    route: route.map(str::to_owned),
+                    change: change.clone().map(Box::new),
+                    ..Context::default()
+                };
+                rows.push(row::Row { measured: entry.measured.clone(), context });
+            }
+        }
+        rows
+    }
+
     /// Returns advice for the apps whose routes look wrong.
     pub fn notices(&self) -> impl Iterator<Item = String> {
         self.apps.iter().flat_map(|app| {
@@ -229,7 +201,7 @@ impl Meter<'_> {
             entry: self.entry(&app.rollup),
             change: self.change(Row::App(name), self.run.apps.len()),
             route_count: routes.len(),
-            count_without_route: Some(app.rollup.count().saturating_sub(app.routes.values().map(Rollup::count).sum())),
+            count_without_route: app.rollup.count().saturating_sub(app.routes.values().map(Rollup::count).sum()),
             overflowed: app.routes.contains_key(Route::OTHER),
             routes,
         }

@@ -25,6 +25,7 @@ mod recorder;
 mod repeats;
 mod run;
 mod scan;
+mod sections;
 mod show;
 mod tally;
 #[cfg(test)]
@@ -33,14 +34,16 @@ mod timeline;
 mod verdict;
 mod versions;
 mod window;
+mod worse;
 
-pub use cluster::{ClusterReport, Curves, Period, Ranked};
+pub use cluster::{AppRoutes, ClusterReport, Curves, Period, Ranked};
 pub use condition::{Condition, NoiseLimit};
-pub use document::{Highlights, Item, Section, Tone};
 pub use hourmark_query::versions::VersionPair;
 pub use page::QUANTILES;
+pub use sections::{Highlights, Item, Section, Tone, WORSE};
 pub use verdict::Format;
 pub use versions::compare_versions;
+pub use worse::{ROWS_MAX, Regressions};
 
 use baseline::Baseline;
 use hourmark_console::failure::{Exit, Failure, Outcome};

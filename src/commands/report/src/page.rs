@@ -4,7 +4,9 @@ use super::baseline::Baseline;
 use super::check::Evaluation;
 use super::document::Document;
 use super::run::{Run, measures, merged};
+use super::sections::Section;
 use super::timeline::CHARTED_APPS_MAX;
+use super::worse::{ROWS_MAX, Regressions};
 use hourmark_model::domain::{EventTime, Rollup, SketchConfig};
 use hourmark_query::request::measures::Measures;
 use hourmark_query::response::overview::Point;
@@ -15,12 +17,11 @@ use serde::Serialize;
 /// The dashboard's components rely on this order.
 pub const QUANTILES: &str = "0.95,0.99";
 
-/// The page lists only the busiest apps, and the busiest routes of each, so that a browser can load it.
-const ROWS_MAX: usize = 200;
-
 #[derive(Serialize)]
 pub struct PageData<'a> {
     pub report: Document<'a>,
+    /// The lists at the top.
+    pub sections: Vec<&'a Section>,
     pub step_ms: u64,
     pub baseline_step_ms: Option<u64>,
     /// Whether a step without a point may have had requests.
@@ -49,12 +50,15 @@ pub fn json(
 ) -> String {
     let mut measures = measures(Some(QUANTILES), below, sketch);
     let mut report = Document::new(run, baseline, conditions, &measures);
+    let regressions = Regressions::find(&Vec::from_iter(&report.rows()));
+    // Runs that do not match must not seem free of regressions.
+    let worse = (baseline.is_some() && report.mismatch.is_none()).then(|| regressions.section());
     // The charts have room for one earlier run, and place it by the start of `compared`.
     let baseline = baseline.and_then(|baseline| baseline.runs.iter().min_by_key(|run| run.first));
-    report.apps.truncate(ROWS_MAX);
+    regressions.cut_apps(&mut report.apps, |app| (app.app_id, &app.entry.measured));
     let mut apps = Vec::new();
     for entry in &mut report.apps {
-        entry.routes.truncate(ROWS_MAX);
+        regressions.cut_routes(entry.app_id, &mut entry.routes, ROWS_MAX, |route| (route.route, &route.entry.measured));
         let points_of = |run: &Run| app_points(run, entry.app_id, &measures, sketch);
         apps.push(Charts {
             histogram: buckets(&run.apps[entry.app_id].rollup, sketch),
@@ -67,8 +71,16 @@ pub fn json(
     measures.has_histogram = true;
     let total = Charts { histogram: buckets(&run.total, sketch), points: points(run, &measures, all), baseline_points };
     let baseline_step_ms = baseline.map(|baseline| baseline.steps.step_ms);
-    let page =
-        PageData { report, step_ms: run.steps.step_ms, baseline_step_ms, has_selected_hours: false, total, apps };
+    let sections = Vec::from_iter(&worse);
+    let page = PageData {
+        report,
+        sections,
+        step_ms: run.steps.step_ms,
+        baseline_step_ms,
+        has_selected_hours: false,
+        total,
+        apps,
+    };
     serde_json::to_string(&page).expect("a report is valid JSON")
 }
 

@@ -1,7 +1,8 @@
 //! A report as a table, as Markdown or as CSV. Pure.
 
 use super::check::Evaluation;
-use super::document::{Document, Entry, Highlights, Item, Missing, Provenance};
+use super::document::{Document, Entry, Missing, Provenance};
+use super::sections::{Highlights, Item};
 use hourmark_console::escape::escaped;
 use hourmark_console::output::row::{Context, Row};
 use hourmark_console::output::screen::Screen;
@@ -60,9 +61,9 @@ pub fn text(document: &Document<'_>, mut screen: Screen) -> String {
     text += &screen.wrap(&format!("{}, times in ms", describe(&document.source, escaped)));
     if let Some(highlights) = document.highlights {
         text.extend(summary(highlights, &lines).map(|sentence| screen.wrap(&sentence)));
-        for section in &highlights.sections {
+        for section in highlights.sections_for_people() {
             text += &format!("\n{}\n", section.title);
-            text.extend(section.items.iter().map(|item| screen.wrap(&item_line(item, escaped))));
+            text.extend(item_lines(&section.items, escaped).iter().map(|line| screen.wrap(line)));
             text.extend(section.notes.iter().map(|note| screen.wrap(note)));
         }
         text += "\n";
@@ -91,9 +92,9 @@ pub fn markdown(document: &Document<'_>) -> String {
     text += &format!("{}, times in ms\n\n", describe(&document.source, code));
     if let Some(highlights) = document.highlights {
         text.extend(summary(highlights, &lines).map(|sentence| sentence + "\n\n"));
-        for section in &highlights.sections {
+        for section in highlights.sections_for_people() {
             text += &format!("**{}**\n\n", section.title);
-            text.extend(section.items.iter().map(|item| item_line(item, code) + "\n"));
+            text.extend(item_lines(&section.items, code).into_iter().map(|line| line + "\n"));
             text += if section.items.is_empty() { "" } else { "\n" };
             text.extend(section.notes.iter().map(|note| format!("{note}\n\n")));
         }
@@ -197,8 +198,13 @@ fn summary(highlights: &Highlights, lines: &[Line<'_>]) -> impl Iterator<Item = 
     [format!("Total: {}", total.join(", "))].into_iter().chain(highlights.notes.clone())
 }
 
-fn item_line(Item { status, subject, detail, .. }: &Item, quote: fn(&str) -> String) -> String {
-    format!("- {status}: {} {detail}", quote(subject)).trim_end().to_owned()
+fn item_lines(items: &[Item], quote: fn(&str) -> String) -> Vec<String> {
+    let mut lines = Vec::new();
+    for Item { status, subject, detail, routes, .. } in items {
+        lines.push(format!("- {status}: {} {detail}", quote(subject)).trim_end().to_owned());
+        lines.extend(item_lines(routes, quote).iter().map(|line| format!("  {line}")));
+    }
+    lines
 }
 
 /// Returns the sentences that limit the statistics of these lines, of which the last one is the total.

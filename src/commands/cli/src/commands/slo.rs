@@ -303,7 +303,7 @@ fn describe_budget(line: &Line<'_>, period: &str) -> String {
 /// Says how much of a budget is left or spent, or why that is unknown.
 pub(super) fn describe_spending(line: &Line<'_>, period: &str) -> String {
     let Some(budget @ &ErrorBudget { count, bad_count, .. }) = line.budget else {
-        return format!("no requests{period}");
+        return "applies to no requests: its apps have none, or have their own objectives".to_owned();
     };
     let [low, high] = budget.bad_bounds();
     let may_have_staging = line.definition.route.is_some() && count > 0 && budget.staging_count.is_some();
@@ -419,7 +419,7 @@ mod tests {
                 "app route objective below_ms error budget",
                 "shop-a (shop-*) 50% 75.0% left (1 of 8 bad)",
                 "shop-b (shop-*) 50% 75.0% left (1 of 8 bad)",
-                "mail-* 99% no requests",
+                "mail-* 99% applies to no requests: its apps have none, or have their own objectives",
             ]
         );
         assert_eq!(

@@ -1,6 +1,8 @@
 //! Fetches the report of a cluster: rankings for its tables, its incidents and objectives, and series for its charts.
 
-use super::sections;
+use super::sections::{self, Stopped};
+use super::tables;
+use crate::confirm::counted;
 use crate::queries::client::{QueryClient, QueryFlags, failure, with_query};
 use crate::queries::flags::{Compare, Parameters, Range, Schedule, Selection, as_flags};
 use crate::queries::uncounted::Uncounted;
@@ -14,12 +16,14 @@ use hourmark_console::output::row::Row;
 use hourmark_console::output::times::Clock;
 use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR, Minute};
 use hourmark_query::response::overview::{Point, SeriesResponse, TopResponse};
-use hourmark_report::{ClusterReport, Curves, Highlights, Period, QUANTILES, Ranked, Section};
+use hourmark_report::{
+    AppRoutes, ClusterReport, Curves, Highlights, Period, QUANTILES, ROWS_MAX, Ranked, Regressions, Section,
+};
 use hourmark_result_rows::{Caveats, Times, Topic};
 use std::collections::BTreeMap;
 
-/// The tables have this many apps, and as many routes. A node adds histograms to no more.
-const ROWS_MAX: usize = 200;
+/// The most rows that a node ranks at a time. With histograms, it ranks [`ROWS_MAX`].
+const RANKED_MAX: usize = 1000;
 
 /// The charts of each app take a request, and about 100 kB of the page.
 const CHARTED_APPS_MAX: usize = 20;
@@ -53,8 +57,8 @@ impl<'a> Request<'a> {
 
     /// Fails with [`Exit::NotFound`] if the range has no events.
     pub async fn report(&self) -> Result<ClusterReport, Failure> {
-        let histogram = self.flags.html.as_ref().map(|_| "true".to_owned());
-        let top = self.ranking(None, "count", histogram).await?;
+        let histogram = ("histogram", self.flags.html.as_ref().map(|_| "true".to_owned()));
+        let top = self.top([self.compared_by(None, "count"), vec![histogram]].concat(), ROWS_MAX).await?;
         let range = self.period(top.times.clone());
         let subject = match as_flags(&self.selection.parameters()) {
             flags if flags.is_empty() => "all apps".to_owned(),
@@ -69,22 +73,43 @@ impl<'a> Request<'a> {
             ));
         };
         let compared = usable_comparison(&top)?.map(|times| self.period(times));
-        let by_route = self.ranking(Some("route"), "count", None).await?;
+        let by_route = self.top(self.compared_by(Some("route"), "count"), RANKED_MAX).await?;
         let mut remarks = [self.remarks(&top.caveats), self.remarks(&by_route.caveats)].concat();
-        let apps = Ranked { read: self.read_part(&top, None).await?, ..ranked(&top)? };
-        let routes = Ranked { read: self.read_part(&top, Some("route")).await?, ..ranked(&by_route)? };
+        let mut apps = self.widened(&top, None, compared.as_ref()).await?;
+        let mut routes = self.widened(&by_route, Some("route"), compared.as_ref()).await?;
+        let stopped = self.stopped(&apps, compared.as_ref()).await?;
+
+        // The routes of an app are read to the end only if the tables have the app, so the rows are judged before and after that.
+        let judge = |rows: &[&[Row]]| match compared {
+            Some(_) => Regressions::find(&Vec::from_iter(rows.iter().copied().flatten())),
+            None => Regressions::default(),
+        };
+        let other_apps =
+            judge(&[&apps.rows, &routes.rows]).cut_apps(&mut apps.rows, |app| (&app.context.app_id, &app.measured));
+        let app_routes = self.complete_routes(&apps.rows, &mut routes).await?;
+        let all_rows: [&[Row]; 3] = [&apps.rows, &other_apps, &routes.rows];
+        let regressions = judge(&all_rows);
+        let unread = (apps.count + routes.count).saturating_sub(all_rows.iter().map(|rows| rows.len() as u64).sum());
+        routes.rows = tables::shown_routes(&apps.rows, routes.rows, &regressions);
+        apps.read = self.read_part(&apps.rows, &top.times, None).await?;
+        routes.read = self.read_part(&apps.rows, &top.times, Some("route")).await?;
 
         let mut sections = vec![self.incidents(&range.times).await?];
-        sections.push(match &compared {
-            Some(earlier) => self.worse(&apps, &routes, &earlier.times).await?,
+        sections.push(match compared {
+            Some(_) => sections::worse(&regressions, &stopped, unread),
             None => sections::not_compared(),
         });
         sections.push(self.objectives(&range.times).await?);
         sections.extend(sections::uncounted(uncounted.warnings()));
 
-        for (ranked, noun) in [(&apps, "apps"), (&routes, "routes")] {
-            let cut = || format!("The tables have only the {ROWS_MAX} busiest of {} {noun}.", ranked.count);
-            remarks.extend(is_cut(ranked).then(cut));
+        for (ranked, noun) in [(&apps, "apps"), (&routes, "routes")].into_iter().filter(|(ranked, _)| is_cut(ranked)) {
+            let which = "the busiest, and those that got worse or fail most";
+            remarks.push(format!("The tables have {} of {} {noun}: {which}.", ranked.rows.len(), ranked.count));
+        }
+        let without_route = app_routes.values().filter(|all| all.count > 0).map(|all| all.count_without_route).sum();
+        if without_route > 0 {
+            let requests = counted(without_route, "request");
+            remarks.push(format!("All apps with routes together had {requests} without a route."));
         }
         remarks.extend(total.measured.numbers.from_buckets.then(|| sentence(notes::FROM_BUCKETS)));
         remarks.extend(self.client.lacks_quarantined().then(|| sentence(LACKS_QUARANTINED)));
@@ -93,7 +118,7 @@ impl<'a> Request<'a> {
             notes.extend((!notes.contains(&remark)).then_some(remark));
         }
         let highlights = Highlights { tz: self.clock.zone().to_string(), notes, sections };
-        Ok(ClusterReport { subject, range, compared, total, apps, routes, highlights })
+        Ok(ClusterReport { subject, range, compared, total, apps, routes, app_routes, highlights })
     }
 
     /// Fetches the charts of a report.
@@ -125,64 +150,103 @@ impl<'a> Request<'a> {
         Ok(Curves { step_ms, has_selected_hours: !self.schedule.is_empty(), total, apps })
     }
 
-    async fn ranking(
-        &self,
-        group_by: Option<&str>,
-        by: &str,
-        histogram: Option<String>,
-    ) -> Result<TopResponse, Failure> {
-        let own =
-            vec![("group_by", group_by.map(str::to_owned)), ("by", Some(by.to_owned())), ("histogram", histogram)];
-        self.top([own, self.range.parameters(Some(Compare::Previous))].concat()).await
+    fn compared_by(&self, group_by: Option<&str>, by: &str) -> Parameters {
+        [order(group_by, by), self.range.parameters(Some(Compare::Previous))].concat()
     }
 
-    async fn top(&self, own: Parameters) -> Result<TopResponse, Failure> {
+    /// Ranks the selected apps, or their routes.
+    async fn top(&self, own: Parameters, limit: usize) -> Result<TopResponse, Failure> {
+        self.top_of([own, self.selection.parameters()].concat(), limit).await
+    }
+
+    async fn top_of(&self, own: Parameters, limit: usize) -> Result<TopResponse, Failure> {
         let shared = vec![
-            ("limit", Some(ROWS_MAX.to_string())),
+            ("limit", Some(limit.to_string())),
             ("q", Some(QUANTILES.to_owned())),
             ("below", self.flags.below.clone()),
         ];
-        self.client.get("top", [own, shared, self.selection.parameters(), self.schedule.parameters()].concat()).await
+        self.client.get("top", [own, shared, self.schedule.parameters()].concat()).await
     }
 
-    /// Ranks those apps of `top` that a source has not read to the end, or their routes, in the whole minutes that it has read.
-    async fn read_part(&self, top: &TopResponse, group_by: Option<&str>) -> Result<Option<Box<Ranked>>, Failure> {
-        let ends =
-            top.apps.iter().filter_map(|app| Some((app.app_id.as_str(), app.coverage.as_ref()?.read_until.as_ref()?)));
-        let ends = BTreeMap::from_iter(ends);
+    /// Returns all rows of a ranking by count. If there are too many, it returns the busiest, and those that fail or have changed most.
+    async fn widened(
+        &self,
+        top: &TopResponse,
+        group_by: Option<&str>,
+        compared: Option<&Period>,
+    ) -> Result<Ranked, Failure> {
+        let mut all = ranked(top)?;
+        let busiest = (all.rows.len() < RANKED_MAX).then_some("count");
+        let changes = compared.map(|_| ["p95_change", "error_rate_change"]).into_iter().flatten();
+        for by in busiest.into_iter().chain(["error_rate"]).chain(changes) {
+            if is_cut(&all) {
+                let further = self.top(self.compared_by(group_by, by), RANKED_MAX).await?;
+                tables::add(&mut all.rows, rows::ranked(&further));
+            }
+        }
+        Ok(all)
+    }
+
+    /// Adds the missing routes of these apps to `routes`, and returns what the routes of each app add up to.
+    async fn complete_routes(&self, apps: &[Row], routes: &mut Ranked) -> Result<BTreeMap<String, AppRoutes>, Failure> {
+        let mut found = BTreeMap::new();
+        let mut further = Vec::new();
+        for app in apps {
+            let name = &app.context.app_id;
+            let mut all = tables::app_routes(app, &routes.rows);
+            // The counts of two responses can also differ because events have arrived between them.
+            if is_cut(routes) || (all.count > 0 && all.count_without_route > 0) {
+                let parameters = [self.compared_by(Some("route"), "count"), vec![("app_id", Some(name.clone()))]];
+                let top = self.top_of(parameters.concat(), RANKED_MAX).await?;
+                let mut own = rows::ranked(&top);
+                own.iter_mut().for_each(|route| route.context.app_id.clone_from(name));
+                further.append(&mut own);
+                all = AppRoutes {
+                    count: top.route_count.unwrap_or_default(),
+                    count_without_route: top.count_without_route.unwrap_or_default(),
+                    has_overflow: top.overflowed.unwrap_or_default(),
+                };
+            }
+            found.insert(name.clone(), all);
+        }
+        tables::add(&mut routes.rows, further);
+        Ok(found)
+    }
+
+    /// Returns the apps that had requests only in the earlier period, the busiest first.
+    async fn stopped(&self, apps: &Ranked, compared: Option<&Period>) -> Result<Stopped, Failure> {
+        let Some(earlier) = compared.filter(|_| !is_cut(apps)) else { return Ok(Stopped::default()) };
+        let mut before =
+            ranked(&self.top([self.within(&earlier.times), order(None, "count")].concat(), RANKED_MAX).await?)?;
+        let is_complete = !is_cut(&before);
+        before.rows.retain(|old| apps.rows.iter().all(|app| app.context.app_id != old.context.app_id));
+        Ok(Stopped { apps: before.rows, is_complete })
+    }
+
+    /// Ranks those of the `apps` that a source has not read to the end of `times`, or their routes, in the whole minutes that it has read.
+    async fn read_part(
+        &self,
+        apps: &[Row],
+        times: &Times,
+        group_by: Option<&str>,
+    ) -> Result<Option<Box<Ranked>>, Failure> {
+        let ends = apps.iter().map(|app| &app.context);
+        let ends = BTreeMap::from_iter(
+            ends.filter_map(|app| Some((&app.app_id, app.coverage.as_ref()?.read_until.as_ref()?))),
+        );
         let Some(earliest) = ends.values().min() else { return Ok(None) };
         let end = Minute::at(time(earliest)?).start();
-        if end <= time(&top.times.from)? {
+        if end <= time(&times.from)? {
             return Ok(None);
         }
-        let times = Times { to: end.to_string(), ..top.times.clone() };
-        let order = vec![("group_by", group_by.map(str::to_owned)), ("by", Some("count".to_owned()))];
-        let mut read = match self.top([self.within(&times), order].concat()).await {
+        let times = Times { to: end.to_string(), ..times.clone() };
+        let mut read = match self.top([self.within(&times), order(group_by, "count")].concat(), RANKED_MAX).await {
             // The cluster has no minutes to end the range there.
             Err(Failure { exit: Exit::Usage, .. }) => return Ok(None),
             found => ranked(&found?)?,
         };
-        read.rows.retain(|row| ends.contains_key(row.context.app_id.as_str()));
+        read.rows.retain(|row| ends.contains_key(&row.context.app_id));
         Ok(Some(Box::new(read)))
-    }
-
-    /// Also searches the rows that the tables leave out.
-    async fn worse(&self, apps: &Ranked, routes: &Ranked, earlier: &Times) -> Result<Section, Failure> {
-        let mut further = Vec::new();
-        for (ranked, group_by) in [(apps, None), (routes, Some("route"))] {
-            for by in ["p95_change", "error_rate_change"].into_iter().filter(|_| is_cut(ranked)) {
-                further.extend(rows::ranked(&self.ranking(group_by, by, None).await?));
-            }
-        }
-        let before = self.top([self.within(earlier), vec![("by", Some("count".to_owned()))]].concat()).await?;
-        let has_stopped = |old: &&Row| apps.rows.iter().all(|app| app.context.app_id != old.context.app_id);
-        let earlier_apps = rows::ranked(&before);
-        let stopped = earlier_apps.iter().filter(|old| !is_cut(apps) && has_stopped(old));
-        let mut section = sections::worse(apps.rows.iter().chain(&routes.rows).chain(&further), stopped);
-        if is_cut(apps) || before.app_count > ROWS_MAX as u64 {
-            section.notes.push("There are too many apps to list all that have stopped.".to_owned());
-        }
-        Ok(section)
     }
 
     async fn incidents(&self, times: &Times) -> Result<Section, Failure> {
@@ -248,6 +312,10 @@ fn ranked(top: &TopResponse) -> Result<Ranked, Failure> {
         seconds: top.caveats.selected.as_ref().map_or(elapsed, |selected| selected.seconds as f64),
         read: None,
     })
+}
+
+fn order(group_by: Option<&str>, by: &str) -> Parameters {
+    vec![("group_by", group_by.map(str::to_owned)), ("by", Some(by.to_owned()))]
 }
 
 fn is_cut(ranked: &Ranked) -> bool {

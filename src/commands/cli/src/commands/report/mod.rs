@@ -2,6 +2,7 @@
 
 mod fetch;
 mod sections;
+mod tables;
 
 use crate::queries::client::QueryFlags;
 use crate::queries::flags::{Range, Schedule, Selection};

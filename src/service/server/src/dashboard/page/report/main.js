@@ -15,9 +15,10 @@ import { conditionsCard, differencesCard, mismatchCard, sectionCard } from "./ve
 /** @type {ReportData} */
 const DATA = JSON.parse(byId("data").textContent ?? "");
 const REPORT = DATA.report;
+const IS_CLUSTER = Boolean(REPORT.period);
 /** More points would make a sparkline look like noise. */
 const CURVE_POINTS_MAX = 60;
-const WHERE_ALL = REPORT.sections ? "" : " The JSON and CSV outputs have all.";
+const SHOWN_ROWS = `the busiest, and those that got worse or fail most.${IS_CLUSTER ? "" : " The JSON and CSV outputs have all."}`;
 
 /** @type {Record<string, (row: TopRow) => number>} */
 const SORT_KEYS = {
@@ -86,7 +87,7 @@ function summaryTiles(row) {
   const share = Math.floor(10_000 * (row.below?.share ?? 0) + 1e-9) / 100;
   const below = row.below && `${share}% of the requests took less than ${row.below.limit_ms} ms.`;
   const remarks = [below, untimedNote(row)].map(remark => remark && h("p.remark", {}, remark));
-  return [statisticTiles(row, rate, REPORT.sections ? "period before" : "baseline"), ...remarks];
+  return [statisticTiles(row, rate, IS_CLUSTER ? "period before" : "baseline"), ...remarks];
 }
 
 /** @param {ReportRow} row @param {ReportCharts} charts */
@@ -98,7 +99,7 @@ function chartCards(row, charts) {
     rate: h("span.unit", {}, `steps of ${elapsed(DATA.step_ms)}`),
     duration: h("button.toggle", { "aria-pressed": String(options.isLog), title: "Logarithmic scale", onclick: toggle }, "Log"),
   };
-  const bars = card(
+  const bars = charts.histogram.length > 0 && card(
     "Histogram",
     [percentileLegend(), h("span.unit.wider", {}, `max ${durationText(row.max_ms)}`)],
     histogram({ ...row, histogram: charts.histogram }),
@@ -108,7 +109,7 @@ function chartCards(row, charts) {
   return [
     charts.points.length > 0
       ? redCharts(timeline, options, asides)
-      : h("p.remark", {}, `Only the ${REPORT.sections ? "busiest apps" : "first apps of the input"} have charts over time.`),
+      : h("p.remark", {}, `Only the ${IS_CLUSTER ? "busiest apps" : "first apps of the input"} have charts over time.`),
     h("div.charts.distribution", {}, hasHeatmap ? [card("Heatmap", legend, heatmap(timeline, options)), bars] : bars),
   ];
 }
@@ -134,7 +135,7 @@ function rowsCard(subject, rows, count, rowHref, notes) {
     sortHref: next => reportLink({ by: next, order: next === by ? (order === "asc" ? "desc" : "asc") : "" }),
     rowHref,
   });
-  const remarks = [rows.length < count && `Showing the busiest ${whole(rows.length)}.${WHERE_ALL}`, ...notes];
+  const remarks = [rows.length < count && `Showing ${whole(rows.length)}: ${SHOWN_ROWS}`, ...notes];
   return card(
     counted(count, subject.toLowerCase()),
     null,
@@ -148,7 +149,7 @@ function routesCard(app) {
   return (
     app.route_count > 0 &&
     rowsCard("Route", app.routes, app.route_count, route => reportLink({ app: app.app_id, route }), [
-      Boolean(app.count_without_route) && `${counted(app.count_without_route ?? 0, "request")} had no route.`,
+      app.count_without_route > 0 && `${counted(app.count_without_route, "request")} had no route.`,
       app.overflowed && "The app has too many routes, so some count as “(other)”.",
     ])
   );
@@ -171,8 +172,8 @@ function baselineCard(apps, missing) {
   const names = missing.map(({ app_id, route }) => nameOf(app_id, route));
   const lacksApps = apps === REPORT.apps && apps.length < REPORT.app_count;
   const isCut = lacksApps || apps.some(app => app.routes.length < app.route_count);
-  const cut = isCut && `Only the busiest apps and routes are compared here.${WHERE_ALL}`;
-  return REPORT.compared && differencesCard(subjects, names, [cut, REPORT.caveat]);
+  const cut = isCut && `This table has only the rows of this page: ${SHOWN_ROWS}`;
+  return REPORT.compared && differencesCard(subjects, names, cut, REPORT.caveat);
 }
 
 /** @param {ReportRow} row @param {Point[]} points */
@@ -201,14 +202,14 @@ function runContent() {
   return [
     mismatchCard(REPORT.mismatch),
     summaryTiles(total),
-    REPORT.sections?.map(sectionCard),
     conditionsCard(REPORT.conditions),
+    DATA.sections.map(sectionCard),
     chartCards(total, DATA.total),
+    !IS_CLUSTER && baselineCard(REPORT.apps, REPORT.missing ?? []),
     rowsCard("App", rows, REPORT.app_count, app => reportLink({ app }), []),
     REPORT.app_count === 1 && routesCard(REPORT.apps[0]),
-    !REPORT.sections && baselineCard(REPORT.apps, REPORT.missing ?? []),
     statusCard(total, DATA.total.points),
-    !REPORT.sections && h("div.halves", {}, exampleCards()),
+    !IS_CLUSTER && h("div.halves", {}, exampleCards()),
   ];
 }
 
@@ -217,7 +218,7 @@ function appContent(app) {
   const own = DATA.apps[REPORT.apps.indexOf(app)];
   const charts = REPORT.app_count === 1 ? { ...own, points: DATA.total.points } : own;
   const missing = (REPORT.missing ?? []).filter(({ app_id }) => app_id === app.app_id);
-  return [summaryTiles(app), chartCards(app, charts), routesCard(app), baselineCard([app], missing), statusCard(app, charts.points)];
+  return [summaryTiles(app), chartCards(app, charts), baselineCard([app], missing), routesCard(app), statusCard(app, charts.points)];
 }
 
 /** @param {string} app @param {Child} text */

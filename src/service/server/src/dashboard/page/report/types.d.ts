@@ -14,7 +14,7 @@ interface ReportApp extends ReportRow {
   app_id: string;
   routes: ReportRow[];
   route_count: number;
-  count_without_route?: number;
+  count_without_route: number;
   overflowed: boolean;
 }
 interface RunReport extends RunSource {
@@ -30,17 +30,23 @@ interface RunReport extends RunSource {
   mismatch?: string;
   missing?: { app_id: string; route: string | null }[];
   conditions: { condition: string; failed: boolean; reasons: string[]; notes?: string[] }[];
-  /** Only the report of a cluster has these three fields. It has no example requests. */
+  /** Only the report of a cluster has these two fields. It has no example requests. */
   tz?: string;
   notes?: string[];
-  sections?: ReportSection[];
+}
+interface ReportItem {
+  status: string;
+  tone: Tone;
+  subject: string;
+  detail: string;
+  routes?: ReportItem[];
 }
 interface ReportSection {
   title: string;
-  items: { status: string; tone: Tone; subject: string; detail: string }[];
+  items: ReportItem[];
   notes: string[];
 }
-/** `points` is empty for an app without charts over time. Only the points of the total have histograms. */
+/** `points` and `histogram` are empty for an app without these charts. Only the points of the total have histograms. */
 interface ReportCharts {
   histogram: Bucket[];
   points: Point[];
@@ -49,6 +55,7 @@ interface ReportCharts {
 /** `apps` is in the order of `report.apps`. */
 interface ReportData {
   report: RunReport;
+  sections: ReportSection[];
   step_ms: number;
   baseline_step_ms: number | null;
   has_selected_hours: boolean;

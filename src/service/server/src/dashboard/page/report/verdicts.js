@@ -1,4 +1,4 @@
-// The cards that judge a run: its conditions, and its differences from the baseline. For a cluster, also its lists.
+// The cards that judge a run: its conditions, its lists, and its differences from the baseline.
 
 import { h } from "../components/dom.js";
 import { counted, durationText, visibleName, whole } from "../components/format.js";
@@ -7,6 +7,9 @@ import { card, head, nameText, statusText, table, withCode } from "../components
 
 /** The limit never cuts what got worse. */
 const DIFFERENCES_MAX = 50;
+/** Are added to both sides of a ratio, so that rises from zero have an order. `worse.rs` has the same values. */
+const SHARE_OFFSET = 0.01;
+const TIME_OFFSET_MS = 0.001;
 
 /** @param {string | undefined} mismatch */
 export function mismatchCard(mismatch) {
@@ -28,13 +31,16 @@ export function conditionsCard(conditions) {
   return items.length > 0 && card("Conditions", null, h("ul.conditions", {}, items));
 }
 
+/** @param {ReportItem} item @returns {Child} */
+function itemLine({ status, tone, subject, detail, routes }) {
+  const inner = routes && h("ul", {}, routes.map(itemLine));
+  return h("li", {}, statusText(tone, status), " ", nameText(subject), detail && h("p", {}, detail), inner);
+}
+
 /** @param {ReportSection} section */
 export function sectionCard({ title, items, notes }) {
-  const lines = items.map(({ status, tone, subject, detail }) =>
-    h("li", {}, statusText(tone, status), " ", nameText(subject), detail && h("p", {}, detail)),
-  );
   const remark = notes.length > 0 && h("p.remark", {}, withCode(notes.join(" ")));
-  return card(title, null, lines.length > 0 && h("ul.conditions", { "aria-label": title }, lines), remark);
+  return card(title, null, items.length > 0 && h("ul.conditions", { "aria-label": title }, items.map(itemLine)), remark);
 }
 
 /** Returns the statistics whose change is beyond chance. @param {string} name @param {Compared} now @returns {Difference[]} */
@@ -43,19 +49,18 @@ function differencesOf(name, now) {
   if (!change) return [];
   const { before, error_rate: errors } = change;
   const all = Object.entries(PERCENTILES).map(([label, percentile]) => ({
-    change: percentile.change(change),
+    verdict: percentile.change(change).verdict,
+    ratio: (percentile.of(now) + TIME_OFFSET_MS) / (percentile.of(before) + TIME_OFFSET_MS),
     cells: [label, durationText(percentile.of(before)), durationText(percentile.of(now)), latencyBadge(now, label)],
   }));
-  if (errors) all.unshift({ change: errors, cells: ["Error rate", errorRateText(before), errorRateText(now), errorRateBadge(now)] });
+  all.unshift({
+    verdict: errors?.verdict,
+    ratio: ((now.error_rate ?? 0) + SHARE_OFFSET) / ((before.error_rate ?? 0) + SHARE_OFFSET),
+    cells: ["Error rate", errorRateText(before), errorRateText(now), errorRateBadge(now)],
+  });
   return all
-    .filter(one => isDifference(one.change.verdict))
-    .map(({ change: { verdict, ratio }, cells }) => ({
-      name,
-      cells,
-      isWorse: verdict === "worse",
-      // A rise from zero has no ratio, and a fall to zero has no logarithm.
-      size: ratio ? Math.abs(Math.log(ratio)) : Number.MAX_VALUE,
-    }));
+    .filter(one => isDifference(one.verdict))
+    .map(({ verdict, ratio, cells }) => ({ name, cells, isWorse: verdict === "worse", size: Math.abs(Math.log(ratio)) }));
 }
 
 /** @param {Comparison | undefined} change */
@@ -71,9 +76,10 @@ function differenceRow({ name, cells }) {
 /**
  * @param {[name: string, statistics: Compared][]} subjects
  * @param {string[]} missing the names that only the baseline has
- * @param {(string | false | undefined)[]} caveats
+ * @param {string | false} cut says so if the subjects are not all
+ * @param {string | undefined} caveat
  */
-export function differencesCard(subjects, missing, caveats) {
+export function differencesCard(subjects, missing, cut, caveat) {
   const rows = subjects.flatMap(([name, statistics]) => differencesOf(name, statistics));
   rows.sort((one, other) => Number(other.isWorse) - Number(one.isWorse) || other.size - one.size);
   const worse = rows.filter(row => row.isWorse).length;
@@ -86,17 +92,19 @@ export function differencesCard(subjects, missing, caveats) {
     undecided > 0 && `Some changes of ${counted(undecided, "row")} are undecided, because too few requests were counted.`,
     shown.length < rows.length && `Not shown: ${counted(rows.length - shown.length, "smaller improvement")}.`,
     missing.length > 0 && `Only in the baseline: ${missing.slice(0, DIFFERENCES_MAX).map(visibleName).join(", ")}${more}.`,
-    ...caveats,
+    cut,
+    caveat,
   ].filter(Boolean);
   const compared = subjects.filter(([, statistics]) => statistics.change).length;
   if (compared < subjects.length) remarks.unshift(`The baseline has ${whole(compared)} of these ${counted(subjects.length, "row")}.`);
   if (compared === 0) return card("Nothing was compared", null, h("p.remark", {}, remarks.join(" ")));
+  const least = cut ? "At least " : "";
   return card(
-    `${counted(rows.length, "difference")} beyond chance`,
-    worse > 0 && statusText("bad", `${whole(worse)} worse`),
+    `${least}${counted(rows.length, "difference")} beyond chance`,
+    worse > 0 && statusText("bad", `${least}${whole(worse)} worse`),
     rows.length > 0
       ? h("div.differences", {}, table("Differences", heads, shown.map(differenceRow)))
-      : h("p.remark", {}, `${causes} can explain all changes of the error rate, median, p95 and p99.`),
+      : h("p.remark", {}, `${causes} can explain all changes of the error rate, median, p95 and p99${cut ? " on this page" : ""}.`),
     remarks.length > 0 && h("footer", {}, h("span", {}, remarks.join(" "))),
   );
 }
