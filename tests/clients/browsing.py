@@ -9,7 +9,9 @@ import tempfile
 import time
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any, NamedTuple
+from unittest import mock
 
 from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
 from support import harness
@@ -27,6 +29,7 @@ class Event(NamedTuple):
     status: int | None = None
     route: str | None = None
     labels: dict[str, str] | None = None
+    error_message: str | None = None
 
 
 def now() -> int:
@@ -47,6 +50,13 @@ def ndjson(events: Iterable[Event]) -> str:
 
 def send(url: str, events: Iterable[Event]) -> None:
     hourmark(url, "send", given=ndjson(events))
+
+
+def faked_clock(time_or_offset: str) -> Any:
+    """Returns a context in which new processes get another wall clock, written as for libfaketime."""
+    library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
+    assert library, "libfaketime is missing: apt-get install faketime"
+    return mock.patch.dict(os.environ, LD_PRELOAD=str(library), FAKETIME=time_or_offset, FAKETIME_DONT_FAKE_MONOTONIC="1", TZ="UTC")
 
 
 @contextlib.contextmanager
@@ -132,6 +142,11 @@ def tile(page: Page, label: str) -> Locator:
 
 def chart(page: Page, label: str) -> Locator:
     return page.get_by_role("slider", name=label, exact=True)
+
+
+def sign_in(page: Page, key: str) -> None:
+    page.get_by_label("API key", exact=True).fill(key)
+    page.keyboard.press("Enter")
 
 
 def loaded(page: Page) -> None:

@@ -59,6 +59,8 @@ def run_behavior(browser: Browser, axe: str) -> None:
         history = pool.submit(send, shop.urls[0], dashboard_incidents.events())
         with cluster(3, PORT + 10, "--request-deadline", "2s") as nodes:
             run(browser, dashboard_outages.TESTS, nodes)
+        with cluster(3, PORT + 120, "--request-deadline", "2s") as nodes:
+            run(browser, dashboard_outages.TESTS_WITH_KEYS, nodes)
         run(browser, dashboard_report.TESTS)
         history.result()
         accessibility = update_wrapper(partial(views_have_no_accessibility_violations, axe=axe), views_have_no_accessibility_violations)

@@ -3,8 +3,7 @@
 import json
 import re
 
-from browsing import MINUTE, Event, click, harness, hourmark, loaded, now, skip_pause
-from dashboard_views import sign_in
+from browsing import HOUR, MINUTE, Event, click, harness, hourmark, loaded, now, send, sign_in, skip_pause
 from playwright.sync_api import expect
 from support.waiting import wait_until
 
@@ -134,6 +133,21 @@ def the_objective_of_an_app_overrides_that_of_a_prefix(page, url):
     hourmark(url, "slo", "remove", "shop")
 
 
+def an_objective_leads_to_its_buttons_even_without_recent_events(page, url):
+    send(url, [Event("shop", now() - 5 * HOUR, 50, 200, "/nightly")])
+    hourmark(url, "slo", "set", "shop", "--route", "/nightly", "--objective", "95")
+    page.goto(f"{url}/#view=objectives")
+    page.reload()
+    click(page, "shop")
+    expect(page.locator(".picker summary")).to_have_text("Last 30 days")
+    expect(page.get_by_role("button", name="Remove", exact=True)).to_be_in_viewport()
+    click(page, "1h")
+    expect(page.get_by_role("heading", name="No events for this route")).to_be_visible()
+    click(page, "Edit")
+    expect(objective_fields(page)[0]).to_have_value("95")
+    expect(page.get_by_role("button", name="Remove", exact=True)).to_be_visible()
+
+
 def open_incident(page, url, app):
     [incident] = wait_until("an incident", lambda: harness.get(f"{url}/v1/incidents?app_id={app}")[1]["incidents"])
     page.goto(f"{url}/#app={app}")
@@ -148,7 +162,7 @@ def open_incident(page, url, app):
 def a_mute_of_one_problem_is_named_and_promises_nothing_about_others(page, url):
     open_incident(page, url, "cart")
     page.get_by_text("Mute", exact=True).click()
-    press(page, "1 hour")
+    press(page, "For 1 hour")
     expect(outcome(page)).to_have_text("Muted cart for 1 hour.")
     page.get_by_text("Mute this problem").click()
     press(page, "Until unmuted")
@@ -156,7 +170,8 @@ def a_mute_of_one_problem_is_named_and_promises_nothing_about_others(page, url):
     mutes = page.locator(".history li", has_text="Now").locator("p")
     expect(mutes).to_have_text([re.compile(r"^Muted until [^(]+: cart$"), "Muted (only the problem “failing” of /me): cart"])
     for left in 1, 0:
-        press(page.locator(".notice.muted").first, "Unmute")
+        page.locator(".notice.muted").first.get_by_role("button", name="Unmute").dblclick()
+        expect(outcome(page)).to_have_text("Removed 1 mute.")
         expect(mutes).to_have_count(left)
 
 
@@ -195,6 +210,18 @@ def a_button_reports_what_somebody_else_has_done_first(page, url):
         expect(outcome(page)).to_contain_text(words)
 
 
+def a_missing_permission_is_named_and_no_other(page, url):
+    responder = hourmark(url, "key", "create", "on-call", "--can", "respond").strip()
+    page.evaluate("key => sessionStorage.setItem('hourmark-key:/', key)", responder)
+    page.goto(f"{url}/#app=shop&tab=objectives")
+    page.reload()
+    page.once("dialog", lambda dialog: dialog.accept())
+    press(page, "Remove")
+    advice = "Sign in with a key that has this permission."
+    expect(outcome(page)).to_have_text(f"API key on-call lacks the required permission: admin for all apps. {advice}")
+    page.evaluate("sessionStorage.clear()")
+
+
 def all_that_a_key_has_shown_ends_with_it_in_every_tab(page, url):
     admin = hourmark(url, "key", "create", "ops", "--can", "admin").strip()
 
@@ -211,6 +238,12 @@ def all_that_a_key_has_shown_ends_with_it_in_every_tab(page, url):
     with page.expect_download() as download:
         click(page, "/v1/apps")
     assert len(json.loads(download.value.path().read_text())["apps"]) == len(FAILING) + 1
+    page.route("**/v1/settings", lambda route: route.abort())
+    click(page, "/v1/settings")
+    expect(outcome(page)).to_contain_text("The download failed.")
+    expect(outcome(page)).to_be_in_viewport(ratio=1)
+    notice, link = outcome(page).bounding_box(), page.get_by_role("link", name="OpenAPI").bounding_box()
+    assert notice["y"] + notice["height"] <= link["y"], "the notice covers the footer"
     hourmark(url, "key", "remove", "everything", "--key", admin)
     skip_pause(page)
     expect(page.get_by_role("alert")).to_contain_text("The API key is invalid")
@@ -228,14 +261,29 @@ def all_that_a_key_has_shown_ends_with_it_in_every_tab(page, url):
             assert one.evaluate("localStorage.getItem('hourmark-key:/') ?? sessionStorage.getItem('hourmark-key:/')") is None
 
 
+def a_tab_that_shows_the_form_leaves_the_remembered_key_of_another(page, url):
+    with page.context.new_page() as other:
+        other.goto(url)
+        field = other.get_by_label("API key", exact=True)
+        field.blur()
+        other.evaluate("localStorage.setItem('hourmark-key:/', 'remembered')")
+        other.goto(f"{url}/#view=routes")
+        # The form takes the focus when the node has asked for a key again.
+        expect(field).to_be_focused()
+        assert other.evaluate("localStorage.getItem('hourmark-key:/')") == "remembered"
+
+
 TESTS = [
     an_objective_is_stored_as_typed_or_not_at_all,
     each_objective_is_edited_and_removed_by_itself,
     an_objective_that_somebody_else_has_changed_is_neither_replaced_nor_removed,
     the_objective_of_an_app_overrides_that_of_a_prefix,
+    an_objective_leads_to_its_buttons_even_without_recent_events,
     a_mute_of_one_problem_is_named_and_promises_nothing_about_others,
     enter_acknowledges_and_the_focus_stays_with_the_buttons,
     an_app_and_its_route_say_that_their_incident_was_closed,
     a_button_reports_what_somebody_else_has_done_first,
+    a_missing_permission_is_named_and_no_other,
     all_that_a_key_has_shown_ends_with_it_in_every_tab,
+    a_tab_that_shows_the_form_leaves_the_remembered_key_of_another,
 ]

@@ -64,6 +64,8 @@ def response_times_from_buckets_are_marked_and_exact_numbers_are_not(page, url):
     expect(page.get_by_text(NOTE).first).to_be_visible()
     expect(page.get_by_text("The charts include response times that are estimated")).to_be_visible()
     expect(chart(page, "Response time")).to_have_attribute("aria-valuetext", re.compile("p99 ≈40 ms, p95 ≈40 ms, median ≈40 ms"))
+    chart(page, "Response time heatmap").press("Home")
+    expect(chart(page, "Response time heatmap")).to_have_attribute("aria-valuetext", re.compile("ms ≈50, All requests 50"))
     expect(table(page, "Routes").locator("td")).to_contain_text(["100", *["≈40 ms"] * 3, "≈2×"])
     expect(table(page, "By hour").locator("tbody tr").last.locator("td")).to_have_text(["100", "40 ms", "40 ms", "≈40 ms", "40 ms", "0%"])
     expect(table(page, "Version comparison").locator("tbody td").last).to_have_text("≈40 ms → ≈40 ms")
@@ -115,6 +117,10 @@ def an_average_and_a_total_time_without_a_sum_are_marked(page, url):
     open_page(page, f"{url}/#{RANGE}")
     expect(cell_under(page, "Apps", "unsummed", "Total time")).to_have_text("≈4 s")
     expect(cell_under(page, "Apps", "metered", "Total time")).to_have_text("4 s")
+    call = {"app_id": "traced", "target": "unsummed", "timestamp": START, "response_time_ms": 4}
+    assert page.request.post(f"{url}/v1/calls", data=[call]).ok
+    open_page(page, f"{url}/#view=map&from={iso(START)}&to={iso(START + 2 * MINUTE)}")
+    expect(page.locator(".box small")).to_contain_text(["avg 40 ms", "avg ≈40 ms"])
 
 
 def a_budget_with_a_limit_above_the_reported_maximum_is_exact(page, url):

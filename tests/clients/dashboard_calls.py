@@ -32,7 +32,7 @@ def route_card(page):
 def a_route_leads_to_the_charts_of_the_query_that_it_repeats(page, url):
     send_traffic(page, url)
     page.goto(f"{url}/#app=store&route=/orders&{RANGE}")
-    expect(cells(page, QUERY)).to_have_text(["35", "70 ms", "140", "0%", "2 ms", "2 ms"])
+    expect(cells(page, QUERY)).to_have_text(["35", "70 ms", "–", "140", "0%", "2 ms", "2 ms"])
     expect(route_card(page)).not_to_contain_text("attributed")
     click(page, QUERY)
     expect(page.locator("h1 bdi")).to_have_text(["store", DATABASE, QUERY])
@@ -99,8 +99,28 @@ def unattributed_calls_are_stated_and_their_estimates_are_marked(page, url):
     expect(route_card(page)).not_to_contain_text(re.compile("≈|of this app’s calls"))
     add_unattributed(15)
     expect(route_card(page)).to_contain_text("10% of this app’s calls could not be attributed to a route.")
-    expect(cells(page, QUERY)).to_have_text(["≈35", "≈70 ms", "140", "0%", "2 ms", "2 ms"])
+    expect(cells(page, QUERY)).to_have_text(["≈35", "≈70 ms", "–", "140", "0%", "2 ms", "2 ms"])
     expect(cells(page, "static").first).to_have_text("1")
+
+
+def the_query_that_got_slower_is_first(page, url):
+    request = {"app_id": "ledger", "route": "/book"}
+    events, calls = [], []
+    for at, changed_ms in (START - 5 * MINUTE, 5), (START, 200):
+        events += [{**request, "timestamp": at, "response_time_ms": 300 + changed_ms}] * 4
+        times = {"SELECT constant": 300, "SELECT changed": changed_ms}
+        calls += [{**request, "target": "pg", "operation": name, "timestamp": at, "response_time_ms": ms} for name, ms in times.items()] * 4
+    for path, body in ("events", events), ("calls", calls):
+        assert page.request.post(f"{url}/v1/{path}", data=body).ok
+    page.goto(f"{url}/#view=routes&by=p95_change&{RANGE}")
+    click(page, "/book")
+    expect(table(page, "Calls of this route").get_by_role("link")).to_have_text(["pg", "SELECT changed", "SELECT constant"])
+    expect(table(page, "Calls of this route").locator("td:nth-child(4)")).to_have_text(["+195 ms", "+195 ms", "±0 ms"])
+    # The list is compared before it is cut.
+    [listed] = page.request.get(f"{url}/v1/calls?app_id=ledger&route=/book&compare=previous&operations=1&{RANGE}").json()["calls"]
+    assert [(one["operation"], one["earlier_ms_per_request"]) for one in listed["operations"]] == [("SELECT changed", 5)], listed
+    assert listed["more_operations"]
+    assert page.request.get(f"{url}/v1/calls?app_id=ledger&compare=previous").status == 400
 
 
 TESTS = [
@@ -110,4 +130,5 @@ TESTS = [
     a_route_without_calls_says_why,
     a_filtered_route_keeps_its_calls,
     unattributed_calls_are_stated_and_their_estimates_are_marked,
+    the_query_that_got_slower_is_first,
 ]

@@ -108,12 +108,12 @@ def operations_are_beneath_their_target(page, url):
 
 def a_headline_says_what_it_covers_and_leads_to_the_same_number(page, url):
     finding = {"app_id": "orders", "problem": "failing", "since": iso(DEPLOY), "route": "/pay", "of_route": True, "detail": "50% errors"}
-    finding["cause"] = {"label": "instance", "value": ODD_POD}
+    finding |= {"cause": {"label": "instance", "value": ODD_POD}, "measured_at": iso(END)}
     attention = {"at": iso(END), "app_count": 1, "flagged_count": 1, "apps": [finding]}
     mock_problems(page, attention)
     page.goto(f"{url}/#app=orders&{RANGE}")
     page.reload()
-    expect(page.get_by_text("Measured on /pay, with every instance, over the last 5 minutes at most.")).to_be_visible()
+    expect(page.get_by_text(f"Measured on /pay, with every instance, in at most 5 minutes before {iso(END)[11:16]}.")).to_be_visible()
     expect(page.locator(".scope")).to_have_text(re.compile(f"All routes · .*{iso(START)[11:16]} – {iso(END)[11:16]}"))
     expect(tile(page, "Error rate")).to_have_text("12.2%")
     click(page, "Show these requests")
@@ -123,13 +123,13 @@ def a_headline_says_what_it_covers_and_leads_to_the_same_number(page, url):
 def a_headline_about_one_instance_leads_to_the_number_of_that_instance(page, url):
     detail = f"{ODD_POD} fails 50% of its requests, the other instances none"
     finding = {"app_id": "orders", "problem": "failing", "since": iso(DEPLOY), "route": "/pay", "of_route": True, "detail": detail}
-    finding |= {"cause": {"label": "instance", "value": ODD_POD}, "contrast": {"share": 0.5, "others_share": 0}}
+    finding |= {"cause": {"label": "instance", "value": ODD_POD}, "contrast": {"share": 0.5, "others_share": 0}, "measured_at": iso(END)}
     attention = {"at": iso(END), "app_count": 1, "flagged_count": 1, "apps": [finding]}
     mock_problems(page, attention)
     page.goto(f"{url}/#app=orders&{RANGE}")
     page.reload()
     expect(page.locator(".findings .evidence")).to_have_text(f"{detail} · instance {ODD_POD} on /pay")
-    expect(page.get_by_text(f"Measured on all routes of instance {ODD_POD}, over the last 5 minutes at most.")).to_be_visible()
+    expect(page.get_by_text(f"Measured on all routes of instance {ODD_POD}, in at most 5 minutes before")).to_be_visible()
     expect(page.locator(".tile dt")).to_have_text(["Average", "Minimum", "Maximum", "Median", "p95", "p99", "Rate", "Error rate"])
     click(page, "Show these requests")
     expect(tile(page, "Error rate")).to_have_text("50%")

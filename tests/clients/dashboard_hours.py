@@ -23,7 +23,7 @@ def events():
         at = START + hour * HOUR
         yield from (Event("shop", at, ms + hour, 200, "/list", {"version": "1"}) for ms in (10, 20, 30, 140))
         yield Event("shop", at, 800 + hour, 500, "/pay", {"version": "2"})
-    yield from (Event("steady", START + hour * HOUR, 5) for hour in range(24))
+    yield from (Event("steady", START + hour * HOUR, 5) for hour in range(26))
 
 
 def hour_cells(page):
@@ -63,7 +63,8 @@ def the_hours_and_their_csv_equal_the_api(page, url):
 def routes_versions_and_hours_follow_the_charts(page, url):
     page.goto(f"{url}/#app=shop&{RANGE}")
     headings = page.locator(".tiles ~ .charts ~ * h2:visible")
-    expect(headings).to_have_text(["2 routes", "Compare versions", "By hour (UTC)", "Past incidents", "Heatmap", "Histogram"])
+    expect(headings).to_have_text(["2 routes", "Compare versions", "By hour (UTC)", "Heatmap", "Histogram"])
+    expect(page.locator(".gaps")).to_have_text(re.compile(r"No check for incidents|incidents begins at \w+ \d+ \w+, \d\d:\d\d,"))
 
 
 def six_hours_end_with_the_range_and_lead_to_the_whole_day(page, url):
@@ -76,6 +77,14 @@ def six_hours_end_with_the_range_and_lead_to_the_whole_day(page, url):
     click(page, "Show all 24 hours")
     expect(hours).to_have_count(24)
     assert link_state(page)["date"] == "2025-03-10"
+
+
+def a_local_day_has_all_its_hours(page, url):
+    page.goto(f"{url}/#app=steady&tz=America/Los_Angeles&from={iso(START + 7 * HOUR)}&to={iso(START + DAY + 7 * HOUR)}")
+    expect(table(page, "By hour").get_by_role("rowheader")).to_have_text([f"{hour % 24:02}:00" for hour in range(7, 26)])
+    expect(page.get_by_text("All hours of the time range that have requests.")).to_be_visible()
+    loaded(page)
+    assert downloaded_count(page, "Download hours as CSV") == 19
 
 
 def links_keep_the_chosen_date(page, url):
@@ -118,6 +127,7 @@ TESTS = [
     the_hours_and_their_csv_equal_the_api,
     routes_versions_and_hours_follow_the_charts,
     six_hours_end_with_the_range_and_lead_to_the_whole_day,
+    a_local_day_has_all_its_hours,
     links_keep_the_chosen_date,
     a_date_needs_no_events_in_the_time_range,
     a_failed_query_is_not_a_day_without_requests,

@@ -86,6 +86,35 @@ def the_newest_version_is_compared_with_the_previous_one(page, url):
     expect(page.get_by_text("1.9 is better than 1.10 on 1 route.")).to_be_visible()
 
 
+def a_canary_is_the_new_version_long_after_its_deploy(page, url):
+    # The canary has the name that sorts first, and is three days old.
+    old = [Event("canary", START - hours * HOUR, 100, 200, "/", {"version": "e41b7c2"}) for hours in range(96)] * 9
+    new = [Event("canary", START - hours * HOUR, 400, 200, "/", {"version": "2d90f11"}) for hours in range(72)]
+    send(url, old + new + [old[0]] * 900 + [new[0]] * 100)
+    page.goto(f"{url}/#app=canary&{RANGE}")
+    expect(page.get_by_text("2d90f11 is worse than e41b7c2 on 1 route.")).to_be_visible()
+
+
+def a_version_that_returns_is_not_new(page, url):
+    send(url, [Event("undone", START + minute * MINUTE, 5, labels={"version": name}) for minute, name in enumerate("aabbaa")] * 100)
+    page.goto(f"{url}/#app=undone&{RANGE}")
+    expect(page.get_by_text(re.compile(f"b .* a\\. First seen .*{iso(START + 2 * MINUTE)[11:16]}"))).to_be_visible()
+    page.get_by_label("New version").select_option("a")
+    expect(page.get_by_text(re.compile(f"Returned in a rollback .*{iso(START + 4 * MINUTE)[11:16]}"))).to_be_visible()
+
+
+def a_copied_link_opens_at_the_name_and_the_filter(page, url):
+    size = page.viewport_size
+    page.set_viewport_size({"width": 390, "height": 844})
+    page.goto("about:blank")
+    page.goto(f"{url}/#app=orders&label=version:1.10&version=1.10&baseline=1.9&tab=labels&{RANGE}")
+    loaded(page)
+    expect(page.locator(".filter")).to_be_in_viewport(ratio=1)
+    tops = table(page, "Version comparison").locator("thead .number").evaluate_all("all => all.map(one => one.offsetTop)")
+    assert len(set(tops)) == 1, "a column of the comparison is on a line of its own"
+    page.set_viewport_size(size)
+
+
 def charts_are_split_and_name_their_deploys(page, url):
     page.goto(f"{url}/#app=orders&{RANGE}")
     page.get_by_role("combobox", name="Split charts by").select_option("version")
@@ -132,6 +161,9 @@ TESTS = [
     a_click_filters_the_page_and_its_downloads,
     a_link_without_a_tab_opens_the_one_that_it_is_about,
     the_newest_version_is_compared_with_the_previous_one,
+    a_canary_is_the_new_version_long_after_its_deploy,
+    a_version_that_returns_is_not_new,
+    a_copied_link_opens_at_the_name_and_the_filter,
     charts_are_split_and_name_their_deploys,
     pages_work_while_label_queries_fail,
     mixed_environments_are_reported_and_split_ones_can_be_selected,

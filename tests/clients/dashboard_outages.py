@@ -1,4 +1,4 @@
-"""Tests the dashboard while nodes fail or start. dashboard.py runs the tests in order on a cluster of three nodes."""
+"""Tests the dashboard while nodes fail or start. dashboard.py runs each list of tests in order on a cluster of three nodes."""
 
 import contextlib
 import re
@@ -6,7 +6,8 @@ import signal
 import time
 from pathlib import Path
 
-from browsing import Event, click, harness, iso, mock_problems, names, now, send, skip_pause, tile
+from browsing import Event, click, faked_clock, harness, hourmark, iso, mock_problems, names, now, send, sign_in, skip_pause, tab, tile
+from dashboard_verdicts import incident, problems
 from playwright.sync_api import expect
 from proxy import eventually, is_listening, running
 
@@ -30,6 +31,17 @@ WATCH_VERDICTS = """() => {
   });
   watcher.observe(document.body, { subtree: true, childList: true, characterData: true });
 }"""
+
+# Records each moment in which the page has no banner, or calls the apps healthy.
+WATCH_FOR_ALL_CLEAR = """() => {
+  window.allClears = [];
+  new MutationObserver(() => {
+    if (!document.querySelector(".notice.outage") || document.querySelector(".calm.good")) allClears.push(document.body.innerText);
+  }).observe(document.body, { subtree: true, childList: true, characterData: true });
+}"""
+
+KEYS = {"reader": "--can read", "prefix": "--can read --apps ca*", "responder": "--can respond --apps cart"}
+LOST_MAJORITY = "2 of 3 nodes are down: new events are not accepted."
 
 
 @contextlib.contextmanager
@@ -58,7 +70,7 @@ def behind_a_proxy_a_frozen_or_dead_node_is_not_healthy(page, nodes):
         # The view's own queries would fail too, but only after a minute.
         with page.expect_event("requestfailed") as failure:
             first.process.send_signal(signal.SIGSTOP)
-        assert failure.value.url == f"{url}/v1/cluster"
+        assert failure.value.url in (f"{url}/v1/availability", f"{url}/v1/cluster")
         expect_no_connection(page, "The node is not responding")
         first.kill()
         expect_no_connection(page, "The proxy cannot reach the node (HTTP 502)")
@@ -96,7 +108,7 @@ def expect_no_verdict_without_a_majority(page, url):
     page.route("**/v1/objectives?*", lambda route: route.fulfill(status=503, json={"code": "unavailable", "detail": "no majority"}))
     click(page, "Objectives")
     expect(page.get_by_role("heading", name="Data unavailable")).to_be_visible()
-    expect(page.get_by_role("status")).to_have_text("2 of 3 nodes are down: new events are not accepted.")
+    expect(page.get_by_role("status")).to_have_text(LOST_MAJORITY)
     # The node returns an empty list only after minutes, when it no longer expects the apps' events.
     attention = {"at": iso(now()), "app_count": 2, "flagged_count": 0, "apps": []}
     mock_problems(page, attention)
@@ -106,14 +118,18 @@ def expect_no_verdict_without_a_majority(page, url):
         expect(page.get_by_role("region", name="Needs attention")).to_contain_text("Problems cannot be checked")
 
 
-def outages_are_shown_and_numbers_stay(page, nodes):
-    first, second, third = nodes.nodes
+def store_events(first):
+    """A node's local data has the events only after a checkpoint, which needs a majority."""
     send(first.url, [Event("checkout", now(), 300), Event("cart", now(), 20)])
-    # A node's local data has the events only after a checkpoint, which needs a majority.
     deadline = time.monotonic() + 60
     while len(harness.get(f"{first.url}/v1/apps?consistency=local")[1].get("apps", [])) < 2:
         assert time.monotonic() < deadline, "the first node did not store the events"
         time.sleep(0.1)
+
+
+def outages_are_shown_and_numbers_stay(page, nodes):
+    first, second, third = nodes.nodes
+    store_events(first)
     page.goto(f"{first.url}/#view=cluster")
     expect(tile(page, "Nodes up")).to_have_text("3 of 3")
     expect(page.locator(".health")).to_have_text("Cluster healthy")
@@ -132,7 +148,7 @@ def outages_are_shown_and_numbers_stay(page, nodes):
     assert page.evaluate("watcher.disconnect(), disagreements") == []
     second.process.send_signal(signal.SIGSTOP)
     click(page, "Apps")
-    expect(page.get_by_role("status")).to_contain_text("2 of 3 nodes are down: new events are not accepted. Showing this node's local data")
+    expect(page.get_by_role("status")).to_contain_text(f"{LOST_MAJORITY} Showing this node's local data")
     expect(names(page)).to_have_text(["checkout", "cart"])
     expect_no_verdict_without_a_majority(page, first.url)
     second.process.send_signal(signal.SIGCONT)
@@ -155,7 +171,71 @@ def a_starting_node_says_what_it_waits_for(page, nodes):
     expect(page.get_by_role("heading", name="The node is starting")).to_be_visible()
 
 
+def slow_queries_leave_connections_for_the_health_check(page, nodes):
+    held = []
+    page.route(re.compile("/v1/(?!availability|cluster)"), lambda route: held.append(route))
+    page.goto(f"{nodes.urls[0]}/#app=cart")
+    for _ in range(2):
+        with page.expect_response("**/v1/availability"):
+            pass
+    # A browser has six connections to a host, and the health check makes two requests.
+    assert len(held) == 4, [route.request.url for route in held]
+    page.goto("about:blank")
+
+
+def expect_lasting_warning(page):
+    expect(page.get_by_role("status")).to_contain_text(f"{LOST_MAJORITY} Showing this node's local data")
+    expect(problems(page)).to_contain_text("Problems cannot be checked")
+    page.evaluate(WATCH_FOR_ALL_CLEAR)
+    for path in "availability", "attention?*", "availability":
+        with page.expect_response(f"**/v1/{path}"):
+            skip_pause(page)
+    click(page, "Cluster")
+    expect(page.locator(".coverage")).to_have_text("2 of 3 nodes are down")
+    assert page.evaluate("allClears") == []
+
+
+def expect_no_count_of_problems(page):
+    listed = [incident(letter, "cart") for letter in "ab"]
+    mock_problems(page, {"at": iso(now()), "app_count": 5, "flagged_count": 2, "apps": listed})
+    click(page, "Apps")
+    expect(problems(page).get_by_role("listitem")).to_have_count(2)
+    expect(problems(page)).to_contain_text("Problems cannot be checked")
+    expect(problems(page)).not_to_contain_text("2 of 5 apps")
+
+
+def every_kind_of_key_is_told_of_an_outage_and_its_cause(page, nodes):
+    first, *others = nodes.nodes
+    store_events(first)
+    keys = [hourmark(first.url, "key", "create", name, *rights.split()).strip() for name, rights in KEYS.items()]
+    admin = hourmark(first.url, "key", "create", "ops", "--can", "admin").strip()
+    with contextlib.ExitStack() as stack:
+        tabs = [page, *(stack.enter_context(tab(page.context.browser)) for _ in keys)]
+        for one, key in zip(tabs, [admin, *keys], strict=True):
+            one.goto(first.url)
+            sign_in(one, key)
+            expect(problems(one)).to_contain_text("Nothing needs attention")
+        for node in others:
+            node.kill()
+        for one in tabs:
+            expect_lasting_warning(one)
+            expect_no_count_of_problems(one)
+        first.kill()
+        for one in tabs:
+            expect_no_connection(one, "The node is not responding")
+    # The node has been off for an hour, so its clock is correct, but no other node can confirm that.
+    with faked_clock("+1h"):
+        first.start()
+    click(page, "Cluster")
+    warnings = page.locator(".card", has=page.get_by_role("heading", name="Warnings"))
+    expect(warnings.locator(".remark").first).to_contain_text("no leader with a majority")
+    expect(warnings).not_to_contain_text("clock")
+
+
+TESTS_WITH_KEYS = [every_kind_of_key_is_told_of_an_outage_and_its_cause]
+
 TESTS = [
+    slow_queries_leave_connections_for_the_health_check,
     behind_a_proxy_a_frozen_or_dead_node_is_not_healthy,
     the_page_of_a_killed_node_links_to_the_others,
     outages_are_shown_and_numbers_stay,

@@ -56,6 +56,18 @@ def the_routes_of_all_apps_are_ranked(page, url):
     expect(page.locator("h1 bdi")).to_have_text(["films", "/list"])
 
 
+def a_new_slow_route_is_among_those_that_got_slower(page, url):
+    start = START + 40 * DAY
+    old = [Event("music", at, ms, 200, f"/old-{number}") for number in range(30) for at, ms in ((start - HOUR, 40), (start, 30))]
+    send(url, old * 10 + [Event("music", start, 900, 200, "/new")] * 200)
+    page.goto(f"{url}/#view=routes&by=p95_change&from={iso(start)}&to={iso(start + HOUR)}")
+    expect(row_names(page, "Routes").first).to_have_text("/newmusic")
+    page.get_by_label("Minimum number of requests").select_option("1000")
+    expect(page.get_by_role("heading", name="0 routes")).to_be_visible()
+    click(page, "Apps")
+    expect(row_names(page, "Apps")).to_have_text(["music"])
+
+
 def an_incomplete_earlier_period_is_named_and_a_mostly_empty_one_shows_no_changes(page, url):
     changes = page.locator(".change").filter(has_text=re.compile("higher|lower|same"))
     for view in "search=books", "app=books":
@@ -169,6 +181,7 @@ def routes_that_differ_only_at_their_end_are_whole_on_a_phone(page, url):
 
 TESTS = [
     the_routes_of_all_apps_are_ranked,
+    a_new_slow_route_is_among_those_that_got_slower,
     an_incomplete_earlier_period_is_named_and_a_mostly_empty_one_shows_no_changes,
     objectives_have_their_budgets_for_any_range_or_month,
     a_chosen_month_begins_at_midnight_in_the_time_zone,

@@ -78,11 +78,11 @@ function openPage(hash, responses) {
 function hourlyResponses() {
   const range = { ...YEAR, cut: { asked: YEAR, window: "hour" } };
   return {
+    "/v1/attention": { at: YEAR.to, apps: [] },
     "/v1/series": { ...range, points: [] },
     "/v1/top": { ...range, total: { count: 1 }, apps: [{ app_id: "shop", count: 1 }] },
     "/v1/labels": { ...range, labels: [{ name: "version" }, { name: "instance" }] },
-    "/v1/labels/values": { ...range, values: [{ value: "1" }, { value: "2" }] },
-    "/v1/deploys": { ...range, deploys: [], truncated: false },
+    "/v1/deploys": { ...range, deploys: [], versions: ["2", "1"], truncated: false },
   };
 }
 
@@ -134,7 +134,7 @@ test("warnings are listed as text, and change the health unless a node is down",
   const responses = { "/v1/cluster": CLUSTER, "/v1/cluster/warnings": { warnings: WARNINGS } };
   const page = openPage("view=cluster", responses);
   await page.run("Promise.all([checkWarnings(), checkWarnings()]).then(checkWarnings).then(checkCluster)");
-  assert.deepEqual(page.requests, ["/v1/cluster/warnings?all=true", "/v1/cluster"]);
+  assert.deepEqual(page.requests, ["/v1/cluster/warnings?all=true", "/v1/availability", "/v1/cluster"]);
   const text = page.text("clusterView", {});
   assert.match(text, /n1: the disk is nearly full: run hourmark settings/);
   assert.match(text, /Cluster: the key "<b>`x<\/b>" expires/);

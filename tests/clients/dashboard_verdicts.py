@@ -16,9 +16,9 @@ def incident(letter, app, **more):
 
 
 def mock(page, incidents, listed):
-    """`listed` are the incidents that `/v1/attention` has too, which is one of each app."""
-    apps = [{name: value for name, value in one.items() if name not in ("severity", "until")} for one in listed]
-    attention = {"at": iso(END), "app_count": 9, "flagged_count": len(apps), "apps": apps}
+    """`listed` are the incidents that `/v1/attention` has in `apps`, which is one of each app."""
+    others = [one for one in incidents if one not in listed and not one["until"]]
+    attention = {"at": iso(END), "app_count": 9, "flagged_count": len(listed), "apps": listed, "others": others}
     mock_problems(page, attention, incidents)
     by_id = {one["id"]: one for one in incidents}
     page.route(re.compile(r"/v1/incidents/\w+$"), lambda route: route.fulfill(json=by_id[route.request.url[-16:]]))
@@ -47,9 +47,9 @@ def the_second_incident_of_an_app_is_on_the_list_its_app_and_its_route(page, url
     visit(page, f"{url}/#app=orders&route=/pay&{RANGE}")
     click(problems(page), "Details")
     expect(page.locator(".coverage")).to_contain_text(f"incident {second['id']}")
-    page.route("**/v1/incidents?*", lambda route: route.fulfill(status=503, json={"code": "unavailable"}))
-    visit(page, f"{url}/#app=orders&route=/pay&{RANGE}")
-    expect(problems(page)).to_have_text("The incidents cannot be loaded, so only the worst problem of each app is listed.")
+    page.route("**/v1/attention?*", lambda route: route.fulfill(status=500, json={"code": "internal", "detail": "it broke"}))
+    visit(page, f"{url}/#app=orders&route=/pay")
+    expect(problems(page)).to_contain_text(re.compile("Cannot check for problems: it broke.*problem b"))
 
 
 def a_list_says_what_it_cannot_show(page, url):
@@ -59,8 +59,8 @@ def a_list_says_what_it_cannot_show(page, url):
     page.route("**/v1/incidents?*", hide)
     page.route("**/v1/calls?*callee=*", hide)
     visit(page, f"{url}/#app=orders&tab=calls&{RANGE}")
-    for title in "Past incidents", "Callers":
-        expect(page.locator(".card", has=page.get_by_role("heading", name=title, exact=True)).last).to_contain_text("Out of sight.")
+    expect(page.locator("#content > .stack > .gaps")).to_have_text("Out of sight.")
+    expect(page.locator(".card", has=page.get_by_role("heading", name="Callers", exact=True))).to_contain_text("Out of sight.")
 
     hidden = {"objectives": [], "gaps": [{"reason": "scope", "detail": "Out of sight."}]}
     page.route("**/v1/objectives?*", lambda route: route.fulfill(json={**route.fetch().json(), **hidden}))
@@ -131,23 +131,41 @@ def critical_incidents_come_first_and_only_they_are_red(page, url):
     rows = problems(page).get_by_role("listitem")
     expect(rows.locator(".app")).to_have_text([f"app-{letter}" for letter in "67123"])
     expect(rows).to_have_class(["bad", "bad", "warn", "warn", "warn"])
-    expect(rows.locator(".critical")).to_have_count(2)
+    # The record does not say whether they were critical at the end of the range already.
+    expect(rows.locator(".critical")).to_have_text(["Critical at worst"] * 2)
     click(page, "Show more problems")
     expect(rows.last).to_contain_text("Recovering")
 
 
-def a_list_has_neither_later_events_nor_the_numbers_of_an_ended_symptom(page, url):
-    shared = {"origin_detail": "calls to db have 86% errors", "recovering_since": iso(END - MINUTE), "detail": "0% errors now"}
-    shared["acknowledged"] = {"by": "Ann", "at": iso(END + MINUTE)}
-    incidents = [incident(app, app, origin={"app_id": app, "target": "db", "shared": True}, **shared) for app in "ab"]
-    mock(page, incidents, incidents)
+def a_shared_row_is_as_urgent_as_its_worst_member(page, url):
+    recovered, failing = (incident(app, app, origin={"app_id": app, "target": "db", "shared": True}) for app in "ab")
+    recovered["recovering_since"] = iso(END - MINUTE)
+    mock(page, [recovered, failing], [recovered, failing])
     visit(page, f"{url}/#{RANGE}")
-    expect(problems(page).locator(".evidence")).to_have_text("several apps had trouble with ita: 0% errors now. Also affected: b")
-    # An incident that `/v1/attention` does not list comes from its record, whose last measurement is later than the range.
-    ended = {"until": iso(END + MINUTE), "ending": "recovered", "origin_detail": "calls to db have 18% errors"}
-    mock(page, [incident("c", "c", origin={"app_id": "c", "target": "db"}, **ended)], [])
-    visit(page, f"{url}/#{RANGE}")
-    expect(problems(page).locator(".spread")).to_have_text("Origin: db, which c calls.")
+    expect(problems(page).get_by_role("listitem")).to_contain_text([re.compile("^Failingdb.*b: problem b. Also affected: a")])
+
+
+def notifications_are_in_the_order_of_their_first_delivery(page, url):
+    def notified(*events):
+        return [{"at": iso(DEPLOY + MINUTE + 1000 * second), "event": event} for second, event in events]
+
+    late = incident("a", "orders", page="a" * 16, notified=notified((40, "opened")))
+    early = incident("b", "web", page="a" * 16, notified=notified((10, "opened"), (20, "updated")))
+    mock(page, [late, early], [])
+    visit(page, f"{url}/#incident={late['id']}")
+    expect(page.locator(".history p")).to_contain_text(["Failing", "(new incident): web, orders", "(update): web"])
+
+
+def banners_about_other_apps_and_other_times_stay_away(page, url):
+    rejected = {"code": "senders_rejected", "detail": "the points of payroll are rejected"}
+    page.route("**/v1/cluster/warnings?*", lambda route: route.fulfill(json={"warnings": [rejected]}))
+    long_ago = "from=2025-03-10T00:00:00Z&to=2025-03-11T00:00:00Z"
+    assert "no minutes" in page.request.get(f"{url}/v1/attention?at=2025-03-11T00:00:00Z").json()["unavailable"]
+    for view, banner in ("range=6h", "payroll"), ("app=orders&range=6h", "^$"), (long_ago, "^$"), (f"app=orders&{long_ago}", "^$"):
+        visit(page, f"{url}/#{view}")
+        expect(page.locator(".health")).to_have_text("Writes are rejected")
+        expect(page.get_by_role("status")).to_have_text(re.compile(banner))
+    expect(problems(page)).to_be_hidden()
 
 
 def the_link_of_a_notice_leads_to_its_acknowledgement(page, url):
@@ -232,7 +250,9 @@ TESTS = [
     a_closed_incident_is_named_only_where_its_problem_may_last,
     the_overview_is_green_only_if_no_closed_incident_can_hide_a_problem,
     critical_incidents_come_first_and_only_they_are_red,
-    a_list_has_neither_later_events_nor_the_numbers_of_an_ended_symptom,
+    a_shared_row_is_as_urgent_as_its_worst_member,
+    notifications_are_in_the_order_of_their_first_delivery,
+    banners_about_other_apps_and_other_times_stay_away,
     the_link_of_a_notice_leads_to_its_acknowledgement,
     why_names_a_known_cause_and_charts_its_symptom,
     the_back_button_resets_a_focused_control,

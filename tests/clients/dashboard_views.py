@@ -1,5 +1,6 @@
 """Tests the dashboard from an empty node to one with API keys. dashboard.py runs the tests in order on the same node."""
 
+import csv
 import json
 import re
 import subprocess
@@ -7,7 +8,25 @@ import tempfile
 import urllib.error
 import urllib.request
 
-from browsing import DAY, HOUR, MINUTE, Event, cells, chart, click, hourmark, iso, loaded, names, ndjson, now, send, skip_pause, tile
+from browsing import (
+    DAY,
+    HOUR,
+    MINUTE,
+    Event,
+    cells,
+    chart,
+    click,
+    hourmark,
+    iso,
+    loaded,
+    names,
+    ndjson,
+    now,
+    send,
+    sign_in,
+    skip_pause,
+    tile,
+)
 from playwright.sync_api import expect
 from support import harness
 
@@ -178,6 +197,22 @@ def files_are_dropped_together_or_on_any_view_and_all_their_time_is_shown(page, 
     assert download.value.suggested_filename == "hourmark-支付服务.csv", download.value.suggested_filename
 
 
+def a_keyboard_imports_a_file_beside_other_events_and_each_error_is_said_once(page, url):
+    def choose(text):
+        with page.expect_file_chooser() as chooser:
+            page.get_by_label("Import files").press("Enter")
+        chooser.value.set_files({"name": "run.ndjson", "mimeType": "text/plain", "buffer": text.encode()})
+
+    page.goto(f"{url}/#min=1000&range=1y")
+    expect(page.get_by_role("table", name="Apps")).to_be_visible()
+    choose('{"timestamp": "2025-01-01T00:00:00Z", "response_time_ms": 3}')
+    expect(page.get_by_role("status")).to_contain_text("no events were accepted: app_id is missing. For options", ignore_case=True)
+    choose('{"app_id": "keyed", "timestamp": "2025-01-01T00:00:00Z", "duration": 3}')
+    expect(page.get_by_role("status")).to_contain_text(re.compile("pass --unit .*hourmark send FILE"))
+    choose(ndjson([Event("keyed", LONG_AGO - 300 * DAY, 3)]))
+    expect(names(page)).to_have_text(["keyed"])
+
+
 def a_dropped_file_counts_once_after_it_has_grown_was_corrected_or_is_sent(page, url):
     lines = ndjson(Event("redropped", LONG_AGO + 1000 * number, 5) for number in range(200)).splitlines(keepends=True)
     draft = "".join([*lines[:9], "not an event\n", *lines[10:100]])
@@ -278,6 +313,20 @@ def quarantined_entries_are_listed(page, url):
     expect(page.get_by_text("3 events not counted")).to_be_visible()
 
 
+def the_cluster_view_has_names_in_its_csv_and_topics_only_for_kafka(page, url):
+    status = {"lag_seconds": 5, "history_percent": None, "skipped": [], "left_out": [], "advice": []}
+    source = {"name": "metrics", "topic": "", "state": "running", "accepted": 1, "rejected": 0, "prometheus": status}
+    page.route("**/v1/cluster/sources", lambda route: route.fulfill(json={"sources": [source]}))
+    page.goto(f"{url}/#view=cluster")
+    page.reload()
+    headings = page.get_by_role("table", name="Sources").get_by_role("columnheader")
+    expect(headings).to_have_text(["Source", "State", "Node", "Lag", "Accepted", "Rejected"])
+    with page.expect_download() as download:
+        page.get_by_role("button", name="Download CSV").click()
+    rows = csv.DictReader(download.value.path().read_text().splitlines())
+    assert {(row["leader"], row["replicas"]) for row in rows} == {("node-1", "node-1")}
+
+
 def local_data_is_labeled_until_queries_work_again(page, url):
     linearizable = re.compile(r"/v1/(top|series)\?(?!.*consistency=local)")
     problem = {"code": "unavailable", "detail": "no majority"}
@@ -299,11 +348,6 @@ def error_response(url, headers):
     except urllib.error.HTTPError as error:
         return error.code, error.headers, error.read()
     raise AssertionError(f"{url} responds without a key")
-
-
-def sign_in(page, key):
-    page.get_by_label("API key", exact=True).fill(key)
-    page.keyboard.press("Enter")
 
 
 def a_cluster_with_keys_asks_for_one(page, url):
@@ -356,11 +400,13 @@ TESTS_BY_TAB = [
         two_load_tests_have_their_true_rate,
         the_end_of_a_dropped_file_is_not_a_silence,
         files_are_dropped_together_or_on_any_view_and_all_their_time_is_shown,
+        a_keyboard_imports_a_file_beside_other_events_and_each_error_is_said_once,
         a_dropped_file_counts_once_after_it_has_grown_was_corrected_or_is_sent,
         a_dropped_file_is_shown_without_the_other_runs_of_its_app,
         sampled_spans_are_counted_as_an_estimate,
         the_rates_of_the_rows_add_up_to_the_total,
         quarantined_entries_are_listed,
+        the_cluster_view_has_names_in_its_csv_and_topics_only_for_kafka,
         long_lists_grow_and_all_views_fit_a_phone,
         local_data_is_labeled_until_queries_work_again,
     ],

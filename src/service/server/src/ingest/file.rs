@@ -83,7 +83,8 @@ impl Upload {
             return Ok((self, Identity { producers, beginning: None }));
         }
 
-        let mut options = self.options.as_deref().cloned().unwrap_or_else(|| Options::new(OptionStyle::Parameters));
+        // The dashboard has no parameters, so its users need the flags of `hourmark send`.
+        let mut options = self.options.as_deref().cloned().unwrap_or_else(|| Options::new(OptionStyle::Both));
         options.clock = Some(Clock::new(move || now));
         let plan = options.recognise(&self.bytes, true).map_err(|unread| Error::Unread(unread.message))?;
         let beginning =

@@ -1,13 +1,13 @@
 // What the person on call can change: acknowledgements, mutes, closings and objectives.
 
-import { ApiError, getOptional, request, withStorage } from "./api.js";
+import { ApiError, request, unless, withStorage } from "./api.js";
 import { h } from "./components/dom.js";
 import { counted, moment, sentence, visibleName } from "./components/format.js";
 import { icon, nameText } from "./components/widgets.js";
 import { setNotice } from "./notices.js";
 
 const USER_ITEM = "hourmark-user";
-const MUTE_DURATIONS = { "1h": "1 hour", "4h": "4 hours", "1d": "1 day", "7d": "7 days" };
+const MUTE_DURATIONS = { "1h": "For 1 hour", "4h": "For 4 hours", "1d": "For 1 day", "7d": "For 7 days" };
 /** An intended change usually stays, so a mute of one problem may have no end. */
 const PROBLEM_MUTE_DURATIONS = { "1d": "For 1 day", "7d": "For 7 days", "": "Until unmuted" };
 const MUTES_SHOWN = 2;
@@ -36,30 +36,36 @@ export async function perform(changed, outcome) {
     setNotice("action", text, tone);
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
-    const advice = error.code === "not_allowed" ? " Sign in with a key from “hourmark key create NAME --can respond”." : "";
+    const advice = error.code === "not_allowed" ? " Sign in with a key that has this permission." : "";
     setNotice("action", sentence(error.message) + (error.needsSession ? " Sign in, then try again." : advice), "bad");
   }
   dispatchEvent(new Event("changed"));
 }
 
-/** @returns {Source<MuteList | undefined>} */
-export function mutesSource() {
-  return { key: "mutes", isOptional: true, load: signal => getOptional("v1/mutes", {}, signal) };
+/** @param {string} label @param {Mute[]} mutes */
+function unmuteButton(label, mutes) {
+  const remove = async () => {
+    for (const { app_id: app, prefix, problem, route } of mutes) {
+      const target = { ...(app ? { app_id: app } : { prefix: prefix ?? "" }), ...(problem && { problem }), ...(route && { route }) };
+      await unless(404, change("DELETE", `v1/mutes?${new URLSearchParams(target)}`));
+    }
+  };
+  const outcome = `Removed ${counted(mutes.length, "mute")}.`;
+  // The second click of a double click could hit the button of the next mute.
+  return h("button.control", { onclick: ({ detail }) => detail > 1 || perform(remove(), outcome) }, label);
 }
 
 /** @param {Mute} mute */
-function muteNotice({ app_id: app, prefix, problem, route, until }) {
+function muteNotice(mute) {
+  const { app_id: app, prefix, problem, route, until } = mute;
   const subject = app ? nameText(app) : prefix ? ["apps that start with ", nameText(prefix)] : "all apps";
-  const query = new URLSearchParams(app ? { app_id: app } : { prefix: prefix ?? "" });
-  if (problem) query.set("problem", problem);
-  if (route) query.set("route", route);
   const part = [problem && `the problem “${problem}” of `, route && [nameText(route), " of "]];
   return h(
     "p.notice.warn.muted",
     {},
     icon("silent"),
     h("span", {}, "Notifications for ", part, subject, " are muted", until && ` until ${moment(Date.parse(until))}`, "."),
-    h("button.control", { onclick: () => perform(change("DELETE", `v1/mutes?${query}`), "The mute was removed.") }, "Unmute"),
+    unmuteButton("Unmute", [mute]),
   );
 }
 
@@ -83,36 +89,28 @@ export function muteNotices(list, apps) {
   return [mutes.slice(0, MUTES_SHOWN).map(muteNotice), rest];
 }
 
+/** @param {string} label @param {string} subject @param {object[]} targets @param {Record<string, string>} durations with their words */
+function durationMenu(label, subject, targets, durations) {
+  const mute = async (/** @type {string} */ duration) => {
+    for (const target of targets) await change("PUT", "v1/mutes", { ...target, duration: duration || undefined });
+  };
+  const choices = Object.entries(durations).map(([duration, words]) =>
+    h("button.control", { onclick: () => perform(mute(duration), `Muted ${subject} ${words.toLowerCase()}.`) }, words),
+  );
+  return targets.length > 0 && h("details.mute", {}, h("summary.control", {}, label, icon("down")), h("div", {}, choices));
+}
+
 /** @param {string[]} apps */
 export function muteMenu(apps) {
   const subject = apps.length === 1 ? visibleName(apps[0]) : counted(apps.length, "app");
-  const mute = async (/** @type {string} */ duration) => {
-    for (const app of apps) await change("PUT", "v1/mutes", { app_id: app, duration });
-  };
-  const choices = Object.entries(MUTE_DURATIONS).map(([duration, words]) =>
-    h("button.control", { onclick: () => perform(mute(duration), `Muted ${subject} for ${words}.`) }, words),
-  );
-  return h(
-    "details.mute",
-    {},
-    h("summary.control", {}, apps.length === 1 ? "Mute" : `Mute ${subject}`, icon("down")),
-    h("div", {}, choices),
-  );
+  return durationMenu(apps.length === 1 ? "Mute" : `Mute ${subject}`, subject, apps.map(app => ({ app_id: app })), MUTE_DURATIONS);
 }
 
 /** Mutes only the problems of some incidents, each on its route if it has one. @param {Incident[]} open */
 function problemMuteMenu(open) {
-  const incidents = open.filter(member => !member.notice);
-  const subject = incidents.length === 1 ? "this problem" : "these problems";
-  const mute = async (/** @type {string} */ duration) => {
-    for (const { app_id, problem, route } of incidents) {
-      await change("PUT", "v1/mutes", { app_id, problem, route: route ?? undefined, duration: duration || undefined });
-    }
-  };
-  const choices = Object.entries(PROBLEM_MUTE_DURATIONS).map(([duration, words]) =>
-    h("button.control", { onclick: () => perform(mute(duration), `Muted ${subject} ${words.toLowerCase()}.`) }, words),
-  );
-  return incidents.length > 0 && h("details.mute", {}, h("summary.control", {}, `Mute ${subject}`, icon("down")), h("div", {}, choices));
+  const targets = open.flatMap(({ app_id, problem, route, notice }) => (notice ? [] : { app_id, problem, route: route ?? undefined }));
+  const subject = targets.length === 1 ? "this problem" : "these problems";
+  return durationMenu(`Mute ${subject}`, subject, targets, PROBLEM_MUTE_DURATIONS);
 }
 
 /** @param {Incident[]} open */
@@ -140,9 +138,11 @@ function acknowledgementOutcome({ until, acknowledged }) {
   return [`The incident is acknowledged${by}, and stays open.`, "good"];
 }
 
-/** The controls for all open incidents of a page. @param {Incident[]} members */
-export function incidentActions(members) {
+/** The controls for all open incidents of a page. @param {Incident[]} members @param {MuteList | undefined} list */
+export function incidentActions(members, list) {
   const open = members.filter(member => !member.until);
+  // The mute of a prefix also covers other apps.
+  const mutes = list?.mutes.filter(mute => mute.app_id && open.some(member => hides(mute, member))) ?? [];
   const free = open.find(member => !member.acknowledged);
   if (!open.length) return null;
   const name = h("input.control", {
@@ -167,6 +167,7 @@ export function incidentActions(members) {
     h("form", { onsubmit: acknowledge }, free && [name, h("button.button", {}, "Acknowledge")]),
     muteMenu([...new Set(open.map(member => member.app_id))]),
     problemMuteMenu(open),
+    mutes.length > 1 && unmuteButton("Unmute all", mutes),
     h("button.control", { onclick: () => closeIncidents(open) }, "Close"),
   );
 }

@@ -8,6 +8,12 @@ const KEY_ERROR_CODES = ["key_required", "unknown_key", "key_expired", "not_allo
 /** With these statuses, a proxy says that it cannot reach the node. */
 const PROXY_STATUSES = [502, 503, 504];
 const SESSION_EXPIRED = "your session has expired";
+/** A browser opens six connections to a host. The other two stay free for the health check. */
+const READS_MAX = 4;
+
+let readCount = 0;
+/** @type {((value?: unknown) => void)[]} */
+const waitingReads = [];
 
 /** An error response. The status is 0 if there was no response. */
 export class ApiError extends Error {
@@ -40,8 +46,10 @@ export function withStorage(use) {
 
 export const session = {
   key: withStorage(() => sessionStorage.getItem(KEY_ITEM) ?? localStorage.getItem(KEY_ITEM)) ?? "",
-  /** Since when queries read this node's own replicas, which may be behind. It is 0 while they do not. */
-  localSince: 0,
+  /** Why the node says that the cluster can confirm no query. @type {Outage | null | undefined} */
+  outage: undefined,
+  /** Whether the view has results from this node's own replicas, which may be behind. */
+  isLocal: false,
   /** Whether `hourmark dev --demo` is still sending its history, so that an empty range means nothing. */
   isDemoLoading: false,
   /** How far the node's clock is ahead of the browser's. */
@@ -50,6 +58,8 @@ export const session = {
 
 /** The signals of the requests whose results may lack quarantined events. @type {WeakSet<AbortSignal>} */
 export const lacksQuarantined = new WeakSet();
+/** The signals of the queries that have read local data. @type {WeakSet<AbortSignal>} */
+export const readsLocalData = new WeakSet();
 
 /** @param {string} key an empty key signs out @param {"tab" | "device"} scope */
 export function storeKey(key, scope = "tab") {
@@ -99,11 +109,21 @@ export async function request(path, params, init) {
   const { status } = response;
   const guess = PROXY_STATUSES.includes(status) ? "the proxy cannot reach the node" : "the response is unexpected; check your proxy";
   const detail = problem?.detail ?? `${guess} (HTTP ${status})`;
-  throw new ApiError(status, problem?.code, problem?.errors?.[0] ? `${detail} (${problem.errors[0].message})` : detail);
+  const reason = problem?.errors?.[0]?.message ?? "";
+  throw new ApiError(status, problem?.code, detail.includes(reason) ? detail : `${detail} (${reason})`);
+}
+
+/** Takes its turn among the view's requests. @param {string} path @param {Params} params @param {AbortSignal} [signal] */
+export async function get(path, params, signal) {
+  if (++readCount > READS_MAX) await new Promise(resolve => waitingReads.push(resolve));
+  return getNow(path, params, signal).finally(() => {
+    readCount--;
+    waitingReads.shift()?.();
+  });
 }
 
 /** @param {string} path @param {Params} params @param {AbortSignal} [signal] @returns {Promise<any>} */
-export async function get(path, params, signal) {
+export async function getNow(path, params, signal) {
   const response = await request(path, params, { signal });
   const body = await response.json().catch(() => undefined);
   signal?.throwIfAborted();
@@ -122,35 +142,25 @@ export function ifAvailable(response) {
   });
 }
 
-/** Requests a part that the view can do without. @param {string} path @param {Params} params @param {AbortSignal} signal */
-export function getOptional(path, params, signal) {
-  return ifAvailable(get(path, params, signal));
+/**
+ * Returns a part that the view can do without.
+ * @param {string} path @param {Params} params @param {Pick<Source<any>, "keepMs"> & {read?: typeof get}} options @returns {Source<any>}
+ */
+export function optionalSource(path, params = {}, { keepMs, read = get } = {}) {
+  return { key: [path, params], isOptional: true, keepMs, load: signal => ifAvailable(read(path, params, signal)) };
 }
 
-/**
- * Runs a query, on local data if the cluster cannot confirm it.
- * @param {string} path
- * @param {Params} params
- * @param {AbortSignal} [signal]
- */
-export async function query(path, params, signal) {
-  if (!session.localSince) {
+/** Runs a query, on local data if the cluster cannot confirm it. @param {string} path @param {Params} params */
+export async function query(path, params, signal = new AbortController().signal) {
+  if (!session.outage && !readsLocalData.has(signal)) {
     try {
       return await get(path, params, signal);
     } catch (error) {
       if (!(error instanceof ApiError && error.code === "unavailable")) throw error;
-      session.localSince ||= serverNow();
     }
   }
+  readsLocalData.add(signal);
   return get(path, { ...params, consistency: "local" }, signal);
-}
-
-/** Checks with a cheap query whether linearizable reads work. @param {AbortSignal} signal */
-export function hasMajority(signal) {
-  return get("v1/top", { prefix: "~", limit: 1 }, signal).then(
-    () => true,
-    () => false,
-  );
 }
 
 /** Turns an error with this status into `undefined`. @template T @param {number} status @param {Promise<T>} response */

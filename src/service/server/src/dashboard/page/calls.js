@@ -6,7 +6,8 @@ import { MINUTE, countText, duration, percent, whole } from "./components/format
 import { PERCENTILES, QUANTILES, errorRateText, hasTimes, latencyAmount } from "./components/statistics.js";
 import { amount, card, gapsRemark, head, nameText, table } from "./components/widgets.js";
 import { rangeParams, readRange } from "./sources.js";
-import { callsLink, subjectLink } from "./state.js";
+import { callsLink, comparisonOf, subjectLink } from "./state.js";
+import { COMPARISONS } from "./table.js";
 
 const CALLS_SHOWN = 20;
 /** A fast query that runs many times per request may not be among the five that the API lists by default. */
@@ -14,37 +15,32 @@ const ROUTE_OPERATIONS_SHOWN = 20;
 /** A smaller share of unattributed calls does not change the digits that are shown. */
 const NOTICEABLE_SHARE = 0.01;
 /** Finding the apps behind targets reads all apps. */
-export const CALLS_KEEP_MS = 30_000;
+const CALLS_KEEP_MS = 30_000;
 
 /** @param {State} state @param {Params} selection @returns {Params} */
 export function callParams(state, selection) {
   return { q: QUANTILES, limit: CALLS_SHOWN, ...selection, ...rangeParams(state, MINUTE) };
 }
 
-/**
- * Queries the same time as the charts, also where minutes are missing.
- * @param {State} state @param {Params} selection @param {AbortSignal} signal
- */
-export async function readCalls(state, selection, signal) {
+/** Queries the same time as the charts, also where minutes are missing. @param {State} state @param {Params} selection */
+export function callsSource(state, selection) {
   const params = callParams(state, selection);
-  return /** @type {CallList} */ (await readRange(state, range => query("v1/calls", { ...params, ...range }, signal)));
+  /** @type {Source<CallList>["load"]} */
+  const load = signal => readRange(state, range => query("v1/calls", { ...params, ...range }, signal));
+  return { key: ["calls", params], keepMs: CALLS_KEEP_MS, load };
 }
 
 /** @param {State} state @param {Params} selection @returns {Source<CallList | undefined>} */
-export function callsSource(state, selection) {
-  return {
-    key: ["optional calls", callParams(state, selection)],
-    isOptional: true,
-    keepMs: CALLS_KEEP_MS,
-    load: signal => ifAvailable(readCalls(state, selection, signal)),
-  };
+export function optionalCalls(state, selection) {
+  const { key, keepMs, load } = callsSource(state, selection);
+  return { key: ["optional", key], isOptional: true, keepMs, load: (signal, publish) => ifAvailable(load(signal, publish)) };
 }
 
 /** Returns the sources of an app's or a route's page. @param {State} state */
 export function callSources(state) {
   const { app, route } = state;
-  if (route) return { routeCalls: callsSource(state, { app_id: app, route, operations: ROUTE_OPERATIONS_SHOWN }) };
-  return { calls: callsSource(state, { app_id: app }), callers: callsSource(state, { callee: app }) };
+  if (!route) return { calls: optionalCalls(state, { app_id: app }), callers: optionalCalls(state, { callee: app }) };
+  return { routeCalls: optionalCalls(state, { app_id: app, route, operations: ROUTE_OPERATIONS_SHOWN, compare: comparisonOf(state) }) };
 }
 
 /** @param {string[]} apps @returns {Child} */
@@ -89,9 +85,15 @@ export function timePerRequest(calls) {
   return [isPartlyUnattributed(calls) && "≈", amount(duration(calls.ms_per_request))];
 }
 
+/** @param {CallStatistics} calls @returns {Child} */
+function timeChange({ ms_per_request: ms, earlier_ms_per_request: earlier }) {
+  if (ms === null || earlier === undefined) return "–";
+  return [["−", "±", "+"][Math.sign(ms - earlier) + 1], amount(duration(Math.abs(ms - earlier)))];
+}
+
 /** @type {CallColumn[]} */
 export const CALL_COLUMNS = [
-  ["Calls", "", calls => countText(calls)],
+  ["Calls", "", countText],
   ["Errors", "", errorRateText],
   ["Median", "wide", calls => latencyAmount(calls, calls.median_ms)],
   ["p95", "", calls => latencyAmount(calls, PERCENTILES.p95.of(calls))],
@@ -103,10 +105,8 @@ export const CALL_COLUMNS = [
 const ROUTE_CALL_COLUMNS = [
   ["Calls per request", "versus", callsPerRequest],
   ["Time per request", "versus", timePerRequest],
-  ["Calls", "wide", calls => countText(calls)],
-  ["Errors", "", errorRateText],
-  ["Median", "wide", calls => latencyAmount(calls, calls.median_ms)],
-  ["p95", "wide", calls => latencyAmount(calls, PERCENTILES.p95.of(calls))],
+  ["Change", "", timeChange],
+  ...CALL_COLUMNS.slice(0, 4).map(([label, , cell]) => /** @type {CallColumn} */ ([label, label === "Errors" ? "" : "wide", cell])),
 ];
 
 /** @param {string} title @param {string} subject the heading of the first column @param {CallColumn[]} columns @param {Child} rows */
@@ -124,12 +124,12 @@ export function callsRow(columns, calls, name, kind = "") {
 /** Returns the row of a target, and those of its operations. @param {CallColumn[]} columns @param {Calls} calls */
 function targetRows(columns, calls) {
   const { target, operations = [] } = calls;
+  const moreOperations = h("span.unit", {}, "There are more operations.");
   const owner = () => h("span.spoken", {}, nameText(target), ": ");
-  const rest = "There are more operations, with less total time.";
   return [
     callsRow(columns, calls, calleeName(calls)),
     operations.map(one => callsRow(columns, one, [owner(), operationLink(calls, one.operation)], "operation")),
-    calls.more_operations && h("tr.operation", {}, h("td.wraps", { colspan: columns.length + 1 }, h("span.unit", {}, rest))),
+    calls.more_operations && h("tr.operation", {}, h("td.wraps", { colspan: columns.length + 1 }, moreOperations)),
   ];
 }
 
@@ -180,7 +180,7 @@ export function routeCallsCard(state, list) {
   const rows = list.calls.map(calls => targetRows(ROUTE_CALL_COLUMNS, calls));
   return card(
     "Calls of this route",
-    unfilteredNote(state),
+    [unfilteredNote(state), h("span.unit", {}, `Change of the time per request vs. ${COMPARISONS[comparisonOf(state)]}`)],
     rows.length > 0 && callsTable("Calls of this route", "Target", ROUTE_CALL_COLUMNS, rows),
     truncationNote(list),
     h("footer", {}, h("span", {}, attributionNotes(list).join(" ")), h("a", { href: callsLink(state.app) }, "Show all calls of the app")),

@@ -8,7 +8,7 @@ import { setNotice } from "./notices.js";
 
 /** A plain link could not send the API key. @param {string} path @param {Params} params */
 export async function fetchCsv(path, params) {
-  const consistency = session.localSince ? "local" : "";
+  const consistency = session.isLocal ? "local" : "";
   return (await request(path, { ...params, consistency }, { headers: { Accept: "text/csv" } })).blob();
 }
 

@@ -1,6 +1,6 @@
 // Examples of an app's failed and slowest requests. They are samples, so nothing here shows how many there are.
 
-import { ifAvailable, query } from "./api.js";
+import { optionalSource, query } from "./api.js";
 import { h } from "./components/dom.js";
 import { MINUTE } from "./components/format.js";
 import { errorText, requestLine, requestList } from "./components/requests.js";
@@ -16,17 +16,12 @@ const EXAMPLES_OF_MESSAGE = 2;
 export function exemplarsSource(state, kind) {
   const limit = kind === "slowest" ? SLOWEST_SHOWN : undefined;
   const params = { app_id: state.app, route: state.route, label: state.label, kind, limit, ...rangeParams(state, MINUTE) };
-  return { key: ["exemplars", params], isOptional: true, load: signal => ifAvailable(query("v1/exemplars", params, signal)) };
+  return optionalSource("v1/exemplars", params, { read: query });
 }
 
 /** Groups the messages of the same error. Failures without a message come last. @param {Exemplar[]} failures */
 export function similarGroups(failures) {
-  /** @type {Map<string, Exemplar[]>} */
-  const groups = new Map();
-  for (const failure of failures) {
-    const pattern = failure.error_group ?? "";
-    groups.set(pattern, [...(groups.get(pattern) ?? []), failure]);
-  }
+  const groups = Map.groupBy(failures, failure => failure.error_group ?? "");
   return [...groups.values()].toSorted(([one], [other]) => Number(!one.error_message) - Number(!other.error_message));
 }
 

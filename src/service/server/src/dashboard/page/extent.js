@@ -9,8 +9,11 @@ const PAGES_MAX = 10;
 /** `/v1/series` allows 1,500 steps. */
 const EXTENT_STEPS_MAX = 1400;
 
-/** @param {string} app empty for all apps @param {AbortSignal} [signal] */
-async function listApps(app, signal) {
+/**
+ * @param {string} app empty for all apps @param {AbortSignal} signal
+ * @param {(apps: AppsResponse["apps"]) => boolean} [isEnough] ends the listing early
+ */
+async function listApps(app, signal, isEnough) {
   /** @type {AppsResponse["apps"]} */
   const apps = [];
   let cursor = "";
@@ -19,6 +22,7 @@ async function listApps(app, signal) {
     const response = await query("v1/apps", app ? { prefix: app, limit: 1 } : { cursor }, signal);
     apps.push(...response.apps);
     if (!response.next || app) return { apps, isComplete: true };
+    if (isEnough?.(apps)) break;
     cursor = response.next;
   }
   return { apps, isComplete: false };
@@ -29,16 +33,10 @@ async function listApps(app, signal) {
  * @param {number} count @param {Span} span @param {AbortSignal} signal
  */
 export async function hasMoreAppsThan(count, { from, to }, signal) {
-  let found = 0;
-  let cursor = "";
-  for (let page = 0; page < PAGES_MAX && found <= count; page++) {
-    /** @type {AppsResponse} */
-    const { apps, next } = await query("v1/apps", { cursor }, signal);
-    found += apps.filter(app => Date.parse(app.first_hour) < to && Date.parse(app.last_hour) + HOUR > from).length;
-    if (!next) return found > count;
-    cursor = next;
-  }
-  return true;
+  const hasMore = (/** @type {AppsResponse["apps"]} */ apps) =>
+    apps.filter(app => Date.parse(app.first_hour) < to && Date.parse(app.last_hour) + HOUR > from).length > count;
+  const { apps, isComplete } = await listApps("", signal, hasMore);
+  return !isComplete || hasMore(apps);
 }
 
 /**

@@ -6,6 +6,7 @@ import { visibleName } from "./components/format.js";
 import { icon, statusText } from "./components/widgets.js";
 import { clusterVerdict, health } from "./health.js";
 import { currentState, link, prefixOf, subjectLink } from "./state.js";
+import { importChosenFiles } from "./upload.js";
 import { signOut } from "./views/login.js";
 
 /** How long the search waits for the next letter. */
@@ -34,7 +35,7 @@ async function openOnlyMatch(text) {
   const period = from ? { from, to } : { last: range === "1y" ? "365d" : range };
   const apps = { prefix: prefixOf(currentState()), contains: text };
   /** The view reports errors, because it makes the same query. @type {TopResponse | undefined} */
-  const top = await query("v1/top", { ...period, ...apps, by: "name", limit: 1 }, undefined).catch(() => undefined);
+  const top = await query("v1/top", { ...period, ...apps, by: "name", limit: 1 }).catch(() => undefined);
   if (top?.app_count === 1 && currentState().search === text) location.assign(subjectLink(top.apps[0].app_id));
 }
 
@@ -71,7 +72,9 @@ function labeled(name) {
 function tools(state) {
   const isDark = state.theme ? state.theme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
   const theme = isDark ? "light" : "dark";
+  const files = h("input.spoken", { id: "files", type: "file", multiple: true, "aria-label": "Import files", onchange: importChosenFiles });
   return [
+    h("label.tool", { title: "Import files" }, icon("upload"), files),
     h("a.tool", { href: link({ theme }), ...labeled(`Switch to ${theme} theme`) }, icon("theme")),
     h(
       "a.tool.wide",

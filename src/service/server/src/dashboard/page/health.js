@@ -1,10 +1,10 @@
 // What the page knows about the cluster. The header, the banners and all views take their verdicts from this one state.
 
-import { ApiError, get, serverNow, session, unless } from "./api.js";
+import { ApiError, getNow, serverNow, session, unless } from "./api.js";
 import { counted, recentTime, visibleName } from "./components/format.js";
 
 /** With the pause between two checks, a node that hangs is noticed within ten seconds. */
-export const CHECK_MS_MAX = 5000;
+const CHECK_MS_MAX = 5000;
 /** The request goes to every node. */
 const WARNINGS_KEEP_MS = 15_000;
 /** The banner must leave room for the view. */
@@ -18,7 +18,11 @@ let warningsDueAt = 0;
 /** Returns whether the API key was accepted. After an error, the last response stays, because it names the other nodes. */
 export async function checkCluster() {
   try {
-    health.cluster = await unless(403, get("v1/cluster", {}, AbortSignal.timeout(CHECK_MS_MAX)));
+    const read = (/** @type {string} */ path) => getNow(path, {}, AbortSignal.timeout(CHECK_MS_MAX));
+    // Behind a load balancer, a node of 0.8.0 may respond.
+    const [availability, cluster] = await Promise.all([unless(404, read("v1/availability")), unless(403, read("v1/cluster"))]);
+    session.outage = availability?.outage;
+    health.cluster = cluster;
     health.cluster?.nodes.sort((one, other) => one.name.localeCompare(other.name, "en", { numeric: true }));
     health.at = serverNow();
     health.error = undefined;
@@ -33,38 +37,33 @@ export async function checkCluster() {
 export async function checkWarnings() {
   if (performance.now() < warningsDueAt) return false;
   warningsDueAt = Infinity;
-  const response = await get("v1/cluster/warnings", { all: "true" }).catch(() => undefined);
+  const response = await getNow("v1/cluster/warnings", { all: "true" }).catch(() => undefined);
   health.warnings = response?.warnings;
   warningsDueAt = performance.now() + (response ? WARNINGS_KEEP_MS : 0);
   return true;
 }
 
-/** Returns nothing if the API key may not view the cluster. @returns {{tone: Tone, text: string} | undefined} */
+/** An API key that may not view the cluster gets a verdict only for an outage. @returns {{tone: Tone, text: string} | undefined} */
 export function clusterVerdict() {
   const { cluster, warnings, error, at } = health;
   const since = at ? ` since ${recentTime(at)}` : "";
   if (error) return error.isUnreached ? { tone: "bad", text: `No connection${since}` } : { tone: "plain", text: `Not checked${since}` };
+  if (session.outage) return { tone: "bad", text: session.outage.cause };
   if (!cluster) return undefined;
   const { nodes, partitions } = cluster;
   const dead = nodes.filter(node => !node.alive);
-  const leaderless = leaderlessCount();
   const behind = partitions.filter(partition => partition.replicas.length < partition.voters.length + partition.learners.length).length;
   const down = dead.length === 1 ? `${dead[0].name} is down` : `${dead.length} of ${nodes.length} nodes are down`;
-  if (leaderless) return { tone: "bad", text: dead.length ? down : `${counted(leaderless, "partition")} without a leader` };
   if (dead.length) return { tone: "warn", text: down };
   if (behind) return { tone: "warn", text: `${counted(behind, "partition")} catching up` };
-  if (session.localSince) return { tone: "warn", text: "Queries use local data" };
+  if (session.isLocal) return { tone: "warn", text: "Queries use local data" };
   if (rejectionsText()) return { tone: "warn", text: "Writes are rejected" };
   if (!warnings) return { tone: "plain", text: "Warnings not checked" };
   if (warnings.length) return { tone: "warn", text: counted(warnings.length, "cluster warning") };
   return { tone: "good", text: "Cluster healthy" };
 }
 
-export function leaderlessCount() {
-  return health.cluster?.partitions.filter(partition => partition.leader === null).length ?? 0;
-}
-
-/** Lost events make every view misleading, so the warnings about them get a banner. The text is empty if there are none. */
+/** Joins the warnings about rejected writes. The text is empty if there are none. */
 export function rejectionsText() {
   const warnings = health.warnings?.filter(({ code }) => code === "senders_rejected") ?? [];
   const texts = warnings.slice(0, REJECTIONS_SHOWN).map(({ node, detail }) => visibleName(node ? `${node}: ${detail}.` : `${detail}.`));
@@ -86,9 +85,8 @@ export function outlookOf(attention) {
 
 /** @param {AttentionResponse} attention */
 function doubtAbout({ at }) {
-  const { localSince } = session;
   if (health.error || health.viewError) return `Problems have not been checked since ${recentTime(Date.parse(at))}.`;
-  if (localSince) return `Problems cannot be checked without the latest events, unavailable since ${recentTime(localSince)} or earlier.`;
+  if (session.outage || session.isLocal) return "Problems cannot be checked, because the latest events are unavailable.";
   if (health.warnings?.some(({ code }) => code === "source_lagging")) return "A source is behind, so its apps are not checked. See the Cluster view.";
-  return rejectionsText() && "The accepted events show no problem, but some writes are rejected.";
+  return rejectionsText() && "Some writes are rejected, so problems may be missing. See the Cluster view.";
 }

@@ -2,12 +2,12 @@
 
 import { ifAvailable, query, serverNow } from "./api.js";
 import { h } from "./components/dom.js";
-import { DAY, iso, spanOf, whole } from "./components/format.js";
+import { DAY, HOUR, iso, spanOf, whole } from "./components/format.js";
 import { BUCKETS_NOTE, averageAmount, errorRateText, extremeAmount, latencyAmount } from "./components/statistics.js";
 import { card, head, icon, placeholder, table } from "./components/widgets.js";
 import { iconLink } from "./controls.js";
 import { csvButton, fetchCsv } from "./download.js";
-import { DATE_LIMITS, go, isDate, link, selectedSpan } from "./state.js";
+import { DATE_LIMITS, go, isDate, link, selectedSpan, widen } from "./state.js";
 
 /** A whole day would push the rest of an app's page off the second screen. */
 const HOURS_SHOWN = 6;
@@ -24,8 +24,9 @@ const HOUR_COLUMNS = [
 
 /** Queries a series, because `/v1/hours` cannot select a route or a label. @param {State} state @returns {Source<HoursResult>} */
 export function hoursSource(state) {
-  const from = Date.parse(selectedDate(state));
-  const params = { app_id: state.app, route: state.route, label: state.label, from: iso(from), to: iso(from + DAY), step: "hour" };
+  const day = Date.parse(selectedDate(state));
+  const { from, to } = rangeOfTwoDates(state) ?? { from: day, to: day + DAY };
+  const params = { app_id: state.app, route: state.route, label: state.label, from: iso(from), to: iso(to), step: "hour" };
   return {
     key: ["hours", params],
     isOptional: true,
@@ -44,6 +45,13 @@ export function hoursCard(state, hours, name) {
 /** Returns the chosen date, or else the last day of the time range that has begun. @param {State} state */
 function selectedDate(state) {
   return state.date || utcDate(state.to ? Math.min(selectedSpan(state).to - 1, serverNow()) : serverNow());
+}
+
+/** A local day lies in two dates, so the table then has the hours of the time range. @param {State} state */
+function rangeOfTwoDates(state) {
+  const range = widen(selectedSpan(state), HOUR);
+  const isDay = state.from && !state.date && range.to - range.from <= DAY + HOUR;
+  return isDay && utcDate(range.from) < selectedDate(state) ? range : undefined;
 }
 
 /** @param {number} ms */
@@ -81,7 +89,7 @@ function dateControls(date) {
  * @param {State} state @param {Point[]} points oldest first
  */
 function shownHours(state, points) {
-  if (state.date) return points;
+  if (state.date || rangeOfTwoDates(state)) return points;
   const begun = state.to ? points.filter(hour => spanOf(hour).from < selectedSpan(state).to) : points;
   return points.slice(0, Math.max(begun.length, HOURS_SHOWN)).slice(-HOURS_SHOWN);
 }
@@ -89,8 +97,9 @@ function shownHours(state, points) {
 /** @param {State} state @param {HoursResult} hours */
 function hoursTable(state, { points }) {
   const date = selectedDate(state);
+  const period = rangeOfTwoDates(state) ? "the time range" : date;
   if (!points) return h("p.remark", {}, "The hours are unavailable at the moment.");
-  if (!points.length) return h("p.remark", {}, `No requests on ${date}.`);
+  if (!points.length) return h("p.remark", {}, `No requests ${period === date ? "on" : "in"} ${period}.`);
   const heads = [head("Hour", ""), HOUR_COLUMNS.map(([label]) => head(label))];
   const shown = shownHours(state, points);
   const isCut = shown.length < points.length;
@@ -99,7 +108,7 @@ function hoursTable(state, { points }) {
     return h("tr", {}, h("th", { scope: "row" }, hour.from.slice(11, 16)), cells);
   });
   const notes = [
-    !isCut && `All hours of ${date} that have requests.`,
+    !isCut && `All hours of ${period} that have requests.`,
     shown.some(hour => spanOf(hour).to > serverNow()) && " The last hour is in progress.",
     shown.some(hour => hour.estimated) && " Counts with ≈ are estimated from sampled requests.",
     shown.some(hour => hour.from_buckets) && ` ${BUCKETS_NOTE}`,

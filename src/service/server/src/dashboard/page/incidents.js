@@ -1,10 +1,11 @@
 // Loads the recorded incidents of the time range, and shows them as a list and as bands for the charts.
 
-import { getOptional, serverNow } from "./api.js";
-import { findingRow, problemOf } from "./components/attention.js";
+import { optionalSource, serverNow } from "./api.js";
+import { faultRow, problemOf } from "./components/attention.js";
 import { h } from "./components/dom.js";
 import { MINUTE, shortName, spanText, whole } from "./components/format.js";
 import { gapsRemark } from "./components/widgets.js";
+import { originFirst } from "./fault/members.js";
 import { rangeParams } from "./sources.js";
 import { absoluteRange, link, prefixOf, subjectLink } from "./state.js";
 
@@ -16,8 +17,7 @@ export const INCIDENT_MARGIN_MS = 30 * MINUTE;
 /** @param {State} state @returns {Source<IncidentList | undefined>} */
 export function incidentsSource(state) {
   const apps = state.app ? { app_id: state.app } : { prefix: prefixOf(state), contains: state.search };
-  const params = { ...apps, ...rangeParams(state, MINUTE), limit: INCIDENTS_MAX };
-  return { key: ["incidents", params], isOptional: true, load: signal => getOptional("v1/incidents", params, signal) };
+  return optionalSource("v1/incidents", { ...apps, ...rangeParams(state, MINUTE), limit: INCIDENTS_MAX });
 }
 
 /** Drops the findings that are confined to another route. @template {Finding} T @param {State} state @param {T[]} findings */
@@ -25,7 +25,7 @@ export function findingsInView(state, findings = []) {
   return findings.filter(({ route }) => !state.route || route === null || route === state.route);
 }
 
-/** @param {Finding & {until?: string | null}} finding @returns {Span} */
+/** @param {Finding} finding @returns {Span} */
 export function incidentSpan({ since, until }) {
   return { from: Date.parse(since), to: until ? Date.parse(until) : Infinity };
 }
@@ -48,28 +48,32 @@ export function incidentBands(state, attention, list) {
   }));
 }
 
-/** @param {Incident} incident */
-function pastIncidentRow(incident) {
-  const span = incidentSpan(incident);
+/** @param {Incident[]} members of one fault */
+function pastFaultRow(members) {
+  const spans = members.map(incidentSpan);
+  const span = { from: Math.min(...spans.map(({ from }) => from)), to: Math.max(...spans.map(({ to }) => to)) };
   const range = absoluteRange({ from: span.from - INCIDENT_MARGIN_MS, to: Math.min(span.to + INCIDENT_MARGIN_MS, serverNow()) });
-  const when = [spanText(span), incident.ending !== "recovered" && ` · ${incident.ending}`];
-  // These sentences are in the present tense.
-  const past = { ...incident, origin_detail: undefined, load_detail: undefined };
-  return findingRow(past, when, (app, route, changes) => subjectLink(app, route, { ...range, ...changes }));
+  const endings = [...new Set(members.map(({ ending }) => ending))].join(", ");
+  const when = [spanText(span), endings !== "recovered" && ` · ${endings}`];
+  // This sentence is in the present tense.
+  const past = originFirst(members).map(member => ({ ...member, origin_detail: undefined }));
+  return faultRow(past, () => when, (app, route, changes) => subjectLink(app, route, { ...range, ...changes }));
 }
 
 /** Open incidents are in the attention list. @param {State} state @param {IncidentList | undefined} list */
 export function pastIncidentsCard(state, list) {
-  const past = findingsInView(state, list?.incidents).filter(incident => incident.until);
+  const ended = findingsInView(state, list?.incidents).filter(incident => incident.until);
+  // On the page of one app, the incidents of a fault differ only in their problems.
+  const past = [...Map.groupBy(ended, incident => (!state.app && incident.page) || incident).values()];
   const shown = state.flagged ? past : past.slice(0, INCIDENT_ROWS);
   const hidden = past.length - shown.length;
-  const gaps = gapsRemark(list?.gaps);
+  if (!past.length) return h("div.stack", {}, gapsRemark(list?.gaps));
   return h(
     "section.card.past",
-    { "aria-label": "Past incidents", hidden: !past.length && !gaps },
-    (past.length > 0 || gaps) && h("header", {}, h("h2", {}, "Past incidents")),
-    gaps,
-    past.length > 0 && h("ul.findings", {}, shown.map(pastIncidentRow)),
+    { "aria-label": "Past incidents" },
+    h("header", {}, h("h2", {}, "Past incidents")),
+    gapsRemark(list?.gaps),
+    h("ul.findings", {}, shown.map(pastFaultRow)),
     hidden > 0 && h("footer", {}, `${whole(hidden)} more`, h("a", { href: link({ flagged: "all" }) }, "Show more incidents")),
     !hidden && list?.truncated && h("footer", {}, "To see older incidents, select an earlier time range."),
   );

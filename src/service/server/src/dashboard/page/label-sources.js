@@ -20,15 +20,11 @@ function readIfAvailable(state, path, params, signal) {
   return ifAvailable(readRange(state, range => query(path, { app_id: state.app, ...params, ...range }, signal)));
 }
 
-/**
- * Returns the values of a label in natural order, without `(other)`.
- * @param {State} state @param {string} name @param {AbortSignal} signal
- */
-async function readValues(state, name, signal) {
+/** @param {State} state @param {AbortSignal} signal */
+async function readEnvironments(state, signal) {
   /** @type {LabelValuesResponse | undefined} */
-  const response = await readIfAvailable(state, "v1/labels/values", { name, limit: CHOICES_MAX }, signal);
-  const values = response?.values.map(({ value }) => value).filter(value => value !== "(other)") ?? [];
-  return values.toSorted(new Intl.Collator("en", { numeric: true }).compare);
+  const response = await readIfAvailable(state, "v1/labels/values", { name: "environment", limit: CHOICES_MAX }, signal);
+  return response?.values.map(({ value }) => value).filter(value => value !== "(other)") ?? [];
 }
 
 /**
@@ -45,7 +41,7 @@ export function labelsSource(state) {
       const found = response?.labels.map(({ name }) => name).filter(name => name !== BUCKETS_LABEL) ?? [];
       const names = [...new Set([...STANDARD_LABELS.filter(name => found.includes(name)), ...found.toSorted()])];
       const mayMix = names.includes("environment") && !response?.split_environments;
-      const environments = mayMix ? await readValues(state, "environment", signal) : [];
+      const environments = mayMix ? await readEnvironments(state, signal) : [];
       const tables = [];
       // One at a time, so that a dozen labels do not delay the charts.
       for (const name of names.filter(one => canGroupBy(state, one))) {
@@ -57,7 +53,7 @@ export function labelsSource(state) {
 }
 
 /**
- * Lists the deploys, and compares two versions: by default, those of the latest deploy.
+ * Lists the deploys, and compares two versions: by default, the newest one and its predecessor.
  * @param {State} state @returns {Source<VersionsResult>}
  */
 export function versionsSource(state) {
@@ -66,13 +62,11 @@ export function versionsSource(state) {
     key: ["versions", state.app, state.version, state.baseline, canCompare, rangeParams(state, MINUTE)],
     isOptional: true,
     async load(signal) {
-      const values = await readValues(state, "version", signal);
       /** @type {DeploysResponse | undefined} */
-      const response = values.length ? await readIfAvailable(state, "v1/deploys", {}, signal) : undefined;
+      const response = await readIfAvailable(state, "v1/deploys", {}, signal);
       const deploys = response?.deploys ?? [];
       const deploysFrom = response?.truncated ? Date.parse(response.from) : undefined;
-      // The names decide the order only for versions that were deployed before the range.
-      const choices = [...new Set([...values, ...deploys.map(deploy => deploy.version)].toReversed())];
+      const choices = response?.versions?.slice(0, CHOICES_MAX) ?? [];
       const version = state.version || choices[0];
       const previous = deploys.findLast(deploy => deploy.version === version)?.previous;
       const baseline = [state.baseline, previous, choices[choices.indexOf(version) + 1], ...choices].find(one => one && one !== version);
@@ -142,7 +136,7 @@ export function environmentsSource(state) {
     async load(signal) {
       /** Hardly any app has this prefix, so the query only reads the setting. @type {LabelsResponse | undefined} */
       const response = await ifAvailable(query("v1/labels", { prefix: "~" }, signal));
-      return response?.split_environments ? readValues(state, "environment", signal) : [];
+      return response?.split_environments ? readEnvironments(state, signal) : [];
     },
   };
 }

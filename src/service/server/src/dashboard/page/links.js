@@ -1,6 +1,5 @@
 // The configured links to other tools, such as traces and logs.
 
-import { getOptional } from "./api.js";
 import { h } from "./components/dom.js";
 import { MINUTE, iso } from "./components/format.js";
 import { nameText } from "./components/widgets.js";
@@ -11,11 +10,6 @@ const LINK_TEMPLATE = /^https?:\/\/[^/\\?#{}\s]+([/?#]|$)/i;
 
 /** Some tools look for a trace only within a time range. */
 const TRACE_MARGIN_MS = 15 * MINUTE;
-
-/** @returns {Source<LinkList | undefined>} */
-export function linksSource() {
-  return { key: "links", isOptional: true, load: signal => getOptional("v1/links", {}, signal) };
-}
 
 /** @param {string} template @param {State} state @param {Span} span */
 function filledLink(template, state, { from, to } = selectedSpan(state)) {

@@ -1,13 +1,12 @@
 // Loads the view that the URL names, renders each part as it arrives, and keeps the view up to date.
 
-import { ApiError, KEY_ITEM, hasMajority, lacksQuarantined, serverNow, session, storeKey } from "./api.js";
+import { ApiError, KEY_ITEM, lacksQuarantined, readsLocalData, serverNow, session, storeKey } from "./api.js";
 import { byId, fill, h } from "./components/dom.js";
 import { recentTime, sentence, setTimeZone } from "./components/format.js";
 import { message, withCode } from "./components/widgets.js";
 import { downloadWithKey } from "./download.js";
 import { renderHeader, syncSearchField } from "./header.js";
-import { CHECK_MS_MAX, checkCluster, checkWarnings, clusterVerdict, health, leaderlessCount } from "./health.js";
-import { insecurityText, rejectionsText } from "./health.js";
+import { checkCluster, checkWarnings, health, insecurityText, rejectionsText } from "./health.js";
 import { setNotice } from "./notices.js";
 import { LOCAL_ZONE, currentState, go, link } from "./state.js";
 import { handleDrag } from "./upload.js";
@@ -33,7 +32,7 @@ const PAUSE_MS_MAX = 120_000;
 const RESULTS_MAX = 80;
 
 const main = byId("main");
-/** By the source's key, oldest first. @type {Map<string, {value: unknown, at: number, lacksEvents: boolean, isOutdated?: boolean}>} */
+/** By the source's key, oldest first. @type {Map<string, LoadedResult>} */
 const results = new Map();
 /** Where the user left each URL. @type {Map<string, {top: number, href: string | null | undefined}>} */
 const positions = new Map();
@@ -50,7 +49,7 @@ let awaited = [];
 let isChecking = false;
 /** Whether the form for the API key is shown and has not been submitted. */
 let awaitsKey = false;
-/** Whether the link names a tab that the page has yet to scroll to. */
+/** Whether the link is about an objective, to which the page has yet to scroll. */
 let revealsTab = false;
 
 /** @param {State} state @returns {View<any>} */
@@ -76,7 +75,7 @@ function show(heading, content, subject) {
   fill(byId("heading"), heading);
   fill(byId("content"), content);
   const position = positions.get(location.hash);
-  if (isNew) revealsTab = Boolean(currentState().tab) && !position?.top;
+  if (isNew) revealsTab = currentState().tab === "objectives" && !currentState().version && !position?.top;
   if (isNew && shownSubject !== undefined) {
     const row = [...byId("content").querySelectorAll("a")].find(anchor => anchor.getAttribute("href") === position?.href);
     if (document.activeElement?.id !== "search" || currentState().app) (row ?? main).focus({ preventScroll: true });
@@ -93,11 +92,13 @@ function render() {
   const shown = sourcesOf(state).flatMap(({ isOptional, key }) => (isOptional ? [] : (results.get(key) ?? [])));
   const times = shown.map(({ at }) => at);
   const hidesView = viewError && !(times.length && (viewError.isTransient || viewError.needsSession));
+  session.isLocal = !hidesView && sourcesOf(state).some(({ key }) => results.get(key)?.isLocal);
   renderHeader(state);
   if (hidesView) showInstead(errorMessage(viewError), "error");
   else showView(state);
   showOutage(hidesView ? undefined : times);
-  setNotice("rejections", rejectionsText(), "warn");
+  // The warnings are about the present, and may be about any app.
+  setNotice("rejections", state.app || state.incident || state.from ? "" : rejectionsText(), "warn");
   setNotice("quarantine", !hidesView && shown.some(result => result.lacksEvents) ? QUARANTINE_NOTICE : "", "warn");
   setNotice("insecure", insecurityText(), "warn");
 }
@@ -127,10 +128,10 @@ function showOutage(times) {
     const age = times.length ? ` Showing data from ${recentTime(Math.min(...times, health.at || Infinity))}.` : "";
     return setNotice("outage", sentence(error.message) + age, "bad", error.needsSession ? signInButton() : otherNodeLinks());
   }
-  if (!session.localSince || health.error) return setNotice("outage", "");
-  const scope = leaderlessCount() === health.cluster?.partitions.length ? "" : "for some apps ";
-  const cause = leaderlessCount() ? `${clusterVerdict()?.text}: new events ${scope}are not accepted` : "Up-to-date results are unavailable";
-  setNotice("outage", `${cause}.${times ? " Showing this node's local data, which may be missing the latest events." : ""}`, "warn");
+  const { outage, isLocal } = session;
+  const cause = outage ? `${outage.cause}: ${outage.effect}.` : isLocal ? "Up-to-date results are unavailable." : "";
+  const effect = isLocal ? " Showing this node's local data, which may be missing the latest events." : "";
+  setNotice("outage", health.error ? "" : cause + effect, "warn");
 }
 
 /** @param {Child} content @param {string} subject */
@@ -143,7 +144,8 @@ function showInstead(content, subject) {
 /** @param {string} reason why the last key was rejected, or empty */
 function showLogin(reason) {
   awaitsKey = true;
-  storeKey("");
+  // Another tab may have stored a key since this one was opened.
+  if (session.key) storeKey("");
   showInstead(loginForm(reason, retryWithKey), "login");
   const field = /** @type {HTMLInputElement} */ (byId("key"));
   field.focus();
@@ -193,7 +195,8 @@ function pauseAfter(roundMs) {
 /** @param {string} key @param {unknown} value @param {AbortSignal} signal of its round */
 function storeResult(key, value, signal) {
   results.delete(key);
-  results.set(key, { value, at: serverNow(), lacksEvents: lacksQuarantined.has(signal) });
+  const isLocal = readsLocalData.has(signal);
+  results.set(key, { value, at: serverNow(), lacksEvents: lacksQuarantined.has(signal), isLocal, isOutdated: isLocal });
   if (results.size > RESULTS_MAX) results.delete([...results.keys()][0]);
   render();
 }
@@ -235,12 +238,12 @@ async function refresh(reuseMs = 0) {
 async function watchHealth() {
   if (isChecking || awaitsKey) return;
   clearTimeout(healthTimer);
-  const hadAllLeaders = !leaderlessCount();
+  const hadOutage = session.outage;
   isChecking = true;
   const hasKey = await checkCluster();
   isChecking = false;
   const { cluster, error } = health;
-  const isUrgent = error || session.localSince || session.isDemoLoading;
+  const isUrgent = error || session.outage || session.isLocal || session.isDemoLoading;
   healthTimer = setTimeout(() => document.hidden || watchHealth(), isUrgent ? RETRY_MS : CHECK_PAUSE_MS);
   // The view's queries ask for the key.
   if (!hasKey) return void (round || refresh());
@@ -248,19 +251,12 @@ async function watchHealth() {
     session.isDemoLoading = !session.isDemoLoading;
     refresh();
   }
-  if (hadAllLeaders && leaderlessCount() && !session.localSince) {
-    // The queries in flight would wait for their deadline.
-    session.localSince = serverNow();
-    refresh();
-  }
   render();
   if (error) return;
+  // When an outage begins, the queries in flight would wait for their deadline. When it ends, local results are due.
+  if (session.outage ? !hadOutage : session.isLocal && !round) refresh();
   // Nothing waits for the warnings, because a node that hangs can delay them.
   if (cluster) checkWarnings().then(isNew => isNew && render());
-  if (session.localSince && !round && !leaderlessCount() && (await hasMajority(AbortSignal.timeout(CHECK_MS_MAX)))) {
-    session.localSince = 0;
-    refresh();
-  }
 }
 
 function reload() {

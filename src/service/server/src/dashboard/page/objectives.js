@@ -1,26 +1,15 @@
 // The stored objectives of an app with their error budgets, and the form for trying an objective on the time range.
 
 import { change, perform } from "./actions.js";
-import { get, getOptional } from "./api.js";
+import { getNow } from "./api.js";
 import { h } from "./components/dom.js";
-import { MINUTE, visibleName } from "./components/format.js";
+import { visibleName } from "./components/format.js";
 import { errorBudget, goalText, scopeText, storedBudget } from "./components/outcomes.js";
 import { card, dropdown } from "./components/widgets.js";
 import { nameChoices } from "./labels.js";
 import { OBJECTIVE_LIMITS, currentState, filterOf, go, link, subjectLink } from "./state.js";
 
 const STAGING_NOTE = " Unlike the budget above, a saved objective leaves out staging.";
-
-/** @param {State} state @returns {Source<ObjectiveList | undefined>} */
-export function objectivesSource({ app }) {
-  return {
-    key: ["objectives", app],
-    isOptional: true,
-    // Each budget reads 30 days.
-    keepMs: MINUTE,
-    load: signal => getOptional("v1/objectives", { app_id: app }, signal),
-  };
-}
 
 /** @param {State} state */
 function triedValues({ slo, below }) {
@@ -91,7 +80,7 @@ function changeObjective(target, shown, write) {
   /** @returns {Promise<[string, Tone]>} */
   const checkAndWrite = async () => {
     /** @type {ObjectiveList} */
-    const { objectives } = await get("v1/objectives", { app_id: target.app_id ?? "" });
+    const { objectives } = await getNow("v1/objectives", { app_id: target.app_id ?? "" });
     const current = applyingObjective(objectives, target);
     if ((current && objectiveText(current)) === (shown && objectiveText(shown))) return write();
     const news = current ? `set in the meantime. ${objectiveText(current)}` : "removed in the meantime.";

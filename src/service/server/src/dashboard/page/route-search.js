@@ -1,6 +1,6 @@
 // Finds the routes of all apps whose names contain the search text.
 
-import { getOptional, session } from "./api.js";
+import { get, ifAvailable, session } from "./api.js";
 import { h } from "./components/dom.js";
 import { MINUTE, iso } from "./components/format.js";
 import { card, nameText } from "./components/widgets.js";
@@ -28,7 +28,7 @@ export function routeMatchesSource(state) {
     async load(signal) {
       const { from, to } = selectedSpan(state);
       const params = { "match[]": selector, start: iso(from), end: iso(to - 1), limit: ROUTE_MATCHES_MAX + 1 };
-      const response = await getOptional("api/v1/series", { ...params, consistency: session.localSince ? "local" : "" }, signal);
+      const response = await ifAvailable(get("api/v1/series", { ...params, consistency: session.outage ? "local" : "" }, signal));
       return response?.data ?? [];
     },
   };

@@ -127,6 +127,13 @@ interface Source<T> {
   keepMs?: number;
   load: (signal: AbortSignal, publish: (result: T) => void) => Promise<T>;
 }
+interface LoadedResult {
+  value: unknown;
+  at: number;
+  lacksEvents: boolean;
+  isLocal: boolean;
+  isOutdated: boolean;
+}
 /** A view loads its sources in parallel, and is rendered again whenever a result arrives. */
 interface View<Data> {
   sources: (state: State) => { [Name in keyof Data]: Source<Data[Name]> };
@@ -163,7 +170,8 @@ interface Extent {
   isComplete: boolean;
 }
 /** Has `latest` instead of `summary` if the range has no events. */
-interface SummaryResult extends Covered {
+interface SummaryResult {
+  top: TopResponse;
   summary?: SummaryResponse;
   latest?: Extent;
 }
@@ -338,7 +346,7 @@ interface Health {
   /** Absent while they are not known. */
   warnings?: ClusterWarning[];
 }
-/** `doubt` says why an empty list of problems does not mean that all is well, or is empty. */
+/** `doubt` says why a list of problems may be incomplete, or is empty. */
 interface Outlook {
   now: number;
   doubt: string;

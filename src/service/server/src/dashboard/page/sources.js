@@ -7,7 +7,7 @@
 // With more than 200 apps in the range, the combined charts show hours if the range is longer than three hours, and the table shows whole
 // hours until the exact numbers arrive. A cluster that stores more than 10,000 apps always behaves this way.
 
-import { ApiError, getOptional, ifAvailable, query, serverNow, unless } from "./api.js";
+import { ApiError, get, ifAvailable, query, serverNow, unless } from "./api.js";
 import { DAY, HOUR, MINUTE, iso, spanOf, timeZone } from "./components/format.js";
 import { rowName } from "./components/ranking.js";
 import { QUANTILES } from "./components/statistics.js";
@@ -31,7 +31,6 @@ const FEW_APPS = 200;
 const BURST_QUERIES_MAX = 4;
 /** The most bursts that the rate of a page measures, with a query each. */
 const SERIES_BURSTS_MAX = 12;
-const INCIDENTS_MISSING = "the incidents cannot be loaded, so only the worst problem of each app is listed";
 
 /** Settles when the latest query for the attention list has ended. @type {Promise<unknown>} */
 let attentionLoaded = Promise.resolve();
@@ -408,54 +407,39 @@ export function summarySource(state, objective) {
       // Unlike `/v1/summary`, `/v1/top` also says how it rounded a range that has no events.
       const response = await readRange(state, range => query("v1/top", { ...params, ...range }, signal));
       const top = withoutEmptyComparison(/** @type {TopResponse} */ (response));
-      const { from, to, cut, compared, compared_incomplete, hidesChanges } = top;
-      const summary = top.apps[0] && { ...top.apps[0], from, to, cut, compared, compared_incomplete, hidesChanges };
-      const lacks = { coverage: top.coverage, compared_coverage: top.compared_coverage };
-      return summary ? { summary, ...lacks } : { latest: await findExtent(state, signal), ...lacks };
+      return top.apps[0] ? { top, summary: { ...top, ...top.apps[0] } } : { top, latest: await findExtent(state, signal) };
     },
   };
 }
 
-/**
- * Lists the problems at the end of the time range. `/v1/attention` knows no mutes and can fail during an outage, so the
- * incidents that were open complete it.
- * @param {State} state @returns {Source<AttentionResponse>}
- */
+/** Lists the problems at the end of the time range. @param {State} state @returns {Source<AttentionResponse>} */
 export function attentionSource(state) {
   const end = Date.parse(state.to);
   const at = end < serverNow() ? iso(end) : "";
   const apps = { app_id: state.app, prefix: prefixOf(state), contains: state.app ? "" : state.search };
-  const whileOpen = at ? spanParams({ from: end - MINUTE, to: end }) : { open: "true" };
-  // The default range is a week, which is as long as a closed incident can hide its problem.
-  const week = { to: at };
-  const explain = (/** @type {unknown} */ error) => {
-    if (!(error instanceof ApiError) || error.needsKey || error.affectsAll) throw error;
-    const unavailable = `cannot check for problems: ${error.message}`;
-    return { at: at || iso(serverNow()), app_count: 0, flagged_count: 0, apps: [], unavailable };
-  };
   return {
     key: ["attention", apps, at],
     isOptional: true,
     async load(signal) {
       /** @param {Params} period @returns {Promise<IncidentList | undefined>} */
-      const readIncidents = period => getOptional("v1/incidents", { ...apps, ...period, limit: 1000 }, signal);
-      /** @type {Promise<[AttentionResponse, IncidentList | undefined]>} */
-      const loaded = Promise.all([
-        query("v1/attention", { ...apps, at, limit: 100 }, signal).catch(explain),
-        readIncidents(state.app ? week : whileOpen),
-      ]);
+      const readIncidents = period => ifAvailable(get("v1/incidents", { ...apps, ...period, limit: 1000 }, signal));
+      // The node has the open incidents even if it can check nothing.
+      const explain = async (/** @type {unknown} */ error) => {
+        if (!(error instanceof ApiError) || error.needsKey || error.affectsAll) throw error;
+        const others = at ? [] : (await readIncidents({ open: "true" }))?.incidents;
+        const unavailable = `cannot check for problems: ${error.message}`;
+        return { at: at || iso(serverNow()), app_count: 0, flagged_count: 0, apps: [], others, unavailable, hasFailed: true };
+      };
+      /** @type {Promise<AttentionResponse>} */
+      const loaded = query("v1/attention", { ...apps, at, limit: 100 }, signal).catch(explain);
       attentionLoaded = Promise.allSettled([loaded]);
-      const [attention, list] = await loaded;
-      const open = list?.incidents.filter(({ until }) => !until || Date.parse(until) > end) ?? [];
-      const findings = withIncidents(attention.apps, open).map(finding =>
-        at ? asOf(finding, end) : withoutEndedDetails(finding, finding.recovering_since),
-      );
-      const unchecked = attention.unchecked ?? (findings.length && !list ? { detail: INCIDENTS_MISSING } : undefined);
-      const result = { ...attention, isPast: Boolean(at), apps: findings, unchecked };
-      // The week of all apps can be long, and matters only if no problem is listed. It is read last, to include what was just closed.
-      if (!state.app && findings.length) return result;
-      const history = state.app ? list : list && (await readIncidents(week));
-      const closed = closedByHand(history?.incidents ?? []).filter(incident => !open.includes(incident));
+      const attention = await loaded;
+      const isPast = Boolean(at);
+      const result = { ...attention, isPast, apps: [...attention.apps, ...(attention.others ?? [])].map(one => ({ ...one, isPast })) };
+      // A closed incident can hide its problem for a week, which is the default range. That of all apps can be long.
+      if (!state.app && result.apps.length) return result;
+      const history = await readIncidents({ to: at });
+      const closed = closedByHand(history?.incidents ?? []).filter(({ until }) => !(Date.parse(until ?? "") > end));
       return { ...result, closed: closed.length || (history && !history.truncated) ? closed : undefined };
     },
   };
@@ -465,43 +449,4 @@ export function attentionSource(state) {
 function closedByHand(newestFirst) {
   const subjects = newestFirst.map(({ app_id: app, problem, route, cause }) => JSON.stringify([app, problem, route, cause]));
   return newestFirst.filter(({ ending }, index) => ending === "dismissed" && subjects.indexOf(subjects[index]) === index);
-}
-
-/** @param {Finding[]} findings @param {Incident[]} incidents @returns {Finding[]} */
-function withIncidents(findings, incidents) {
-  const others = new Set(incidents);
-  const completed = findings.map(finding => {
-    const { id, app_id: app, problem, route } = finding;
-    // A finding has no ID until its incident is recorded, which may since have found the route, or spread beyond it.
-    const isAlike = (/** @type {Incident} */ one) =>
-      one.app_id === app && one.problem === problem && (one.route ?? route) === (route ?? one.route);
-    const own = incidents.find(one => (id ? one.id === id : isAlike(one)));
-    if (!own) return finding;
-    others.delete(own);
-    return { ...finding, id: own.id, severity: own.severity, muted: own.muted };
-  });
-  return [...completed, ...others];
-}
-
-/**
- * Removes what has happened to an incident after a time.
- * @param {Finding & {until?: string | null}} finding @param {number} at @returns {Finding}
- */
-function asOf(finding, at) {
-  const { acknowledged, recovering_since: recovering, until } = finding;
-  return {
-    // A record has only the last measurement of the origin, which is from the end of the problem.
-    ...withoutEndedDetails(finding, until ?? recovering),
-    acknowledged: acknowledged && Date.parse(acknowledged.at) <= at ? acknowledged : undefined,
-    recovering_since: recovering && Date.parse(recovering) < at ? recovering : undefined,
-    muted: false,
-  };
-}
-
-/**
- * These sentences are in the present tense, but stay as they were when the symptom ends.
- * @param {Finding} finding @param {string | null | undefined} end of the symptom @returns {Finding}
- */
-function withoutEndedDetails(finding, end) {
-  return end ? { ...finding, origin_detail: undefined, load_detail: undefined } : finding;
 }

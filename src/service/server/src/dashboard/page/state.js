@@ -160,8 +160,9 @@ export function link(changes) {
  * @param {Partial<State>} changes
  */
 export function subjectLink(app = "", route = "", changes = {}) {
-  const ofApp = { by: "", order: "", rows: "", min: "", date: "", ...NO_LABELS };
-  const reset = app === currentState().app ? {} : ofApp;
+  const ofApp = { by: "", order: "", rows: "", date: "", ...NO_LABELS };
+  // A minimum that suits routes can hide every app.
+  const reset = { ...(app !== currentState().app && ofApp), ...(!(app && app === currentState().app) && { min: "" }) };
   return link({ ...reset, view: "", incident: "", around: "", tab: "", slo: "", below: "", app, route, ...changes });
 }
 

@@ -118,9 +118,11 @@ interface Deploy {
   first_seen: string;
   took_over: string | null;
   previous: string | null;
+  rollback?: boolean;
 }
 interface DeploysResponse extends Period {
   deploys: Deploy[];
+  versions?: string[];
   truncated: boolean;
 }
 type VersionTest = "errors" | "average" | "median" | "p95" | "p99";
@@ -151,7 +153,10 @@ interface Finding {
   recovering_since?: string;
   /** Set by the page for the entries of `watching`. */
   isWatched?: boolean;
-  /** This and `muted` are present only if an incident is recorded. */
+  /** Set by the page in the list of a past time. */
+  isPast?: boolean;
+  measured_at?: string;
+  until?: string | null;
   severity?: "critical" | "warning";
   muted?: boolean;
   route: string | null;
@@ -257,6 +262,7 @@ interface ExemplarList {
 interface CallStatistics extends Statistics {
   calls_per_request: number | null;
   ms_per_request: number | null;
+  earlier_ms_per_request?: number;
   /** Present only in the list of a route. */
   unattributed_share?: number;
 }
@@ -298,9 +304,12 @@ interface AttentionResponse {
   flagged_count: number;
   all_silent?: boolean;
   apps: Finding[];
+  others?: Finding[];
   watching?: Finding[];
   unchecked?: { detail: string };
   unavailable?: string;
+  /** Set by the page if `unavailable` is the error of the request. */
+  hasFailed?: boolean;
 }
 /** `histograms` has an entry for each listed app that sends request histograms, and for some apps that have events. */
 interface MetricsOnly {
@@ -316,6 +325,7 @@ interface IngestResponse {
   warnings?: string[];
 }
 
+type Outage = Record<"cause" | "effect", string>;
 interface NodeResponse {
   id: number;
   name: string;

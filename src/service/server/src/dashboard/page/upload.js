@@ -8,8 +8,7 @@ import { link } from "./state.js";
 
 /** The default of `body_bytes_max`. */
 const UPLOAD_BYTES_MAX = 16 * 1024 * 1024;
-/** The node's errors advise parameters. */
-const USE_SEND = "The dashboard passes no parameters. “hourmark send FILE” has no size limit, and options for any format.";
+const USE_SEND = "For options or a larger file, use “hourmark send FILE”.";
 const ADD_CORRECTED = "To add corrected lines, use “hourmark send FILE --lines NUMBERS”.";
 
 /** @param {File} file @returns {Promise<{receipt: IngestResponse, times: number[]}>} */
@@ -55,19 +54,25 @@ async function importFile(file) {
 /** @param {number[]} times of the first and the last event of each file */
 async function showImported(times) {
   const span = await spanOfEvents(Math.min(...times), Math.max(...times));
-  const everything = { view: "", incident: "", app: "", route: "", search: "", env: "" };
+  const everything = { view: "", incident: "", app: "", route: "", search: "", env: "", min: "" };
   history.pushState(null, "", link({ ...rangeShowing(span, 365 * DAY), ...everything }));
   dispatchEvent(new HashChangeEvent("hashchange"));
 }
 
 /** @param {File[]} files */
-export async function importFiles(files) {
+async function importFiles(files) {
   const outcomes = [];
   for (const file of files) outcomes.push(await importFile(file));
   const tones = new Set(outcomes.map(({ tone }) => tone));
   const times = outcomes.flatMap(outcome => outcome.times ?? []);
   if (times.length) await showImported(times).catch(() => undefined);
   setNotice("action", outcomes.map(({ text }) => text).join(" "), tones.has("bad") ? "bad" : tones.has("warn") ? "warn" : "good");
+}
+
+/** @param {{target: HTMLInputElement}} event */
+export function importChosenFiles({ target }) {
+  importFiles([...(target.files ?? [])]);
+  target.value = "";
 }
 
 /**

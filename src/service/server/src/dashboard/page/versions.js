@@ -1,8 +1,8 @@
 // The panel that compares two versions of an app, route by route.
 
 import { h } from "./components/dom.js";
-import { countText, counted, durationText, moment, shortName, visibleName, whole } from "./components/format.js";
-import { BUCKETS_NOTE, bucketMark, errorRateText, hasTimes, isDifference, sumMark, verdictTitle } from "./components/statistics.js";
+import { countText, counted, moment, shortName, visibleName, whole } from "./components/format.js";
+import { BUCKETS_NOTE, averageAmount, errorRateText, isDifference, latencyAmount, verdictTitle } from "./components/statistics.js";
 import { hasOtherStatuses, rejectsMore } from "./components/statuses.js";
 import { card, dropdown, head, nameText, table } from "./components/widgets.js";
 import { nameChoices } from "./labels.js";
@@ -11,25 +11,20 @@ import { moreRowsLink } from "./table.js";
 
 const VERSION_ROWS = 10;
 
-/** @param {Statistics} statistics @param {string} mark @param {number} ms */
-function timeText(statistics, mark, ms) {
-  return hasTimes(statistics) ? mark + durationText(ms) : "–";
-}
-
 /** @param {Statistics} statistics @param {number} q */
-function quantileText(statistics, q) {
+function quantileAmount(statistics, q) {
   const found = statistics.quantiles.find(quantile => quantile.q === q);
-  return found ? timeText(statistics, bucketMark(statistics), found.value_ms) : "–";
+  return found ? latencyAmount(statistics, found.value_ms) : "–";
 }
 
-/** @type {{label: string, text: (statistics: Statistics) => string, test?: VersionTest}[]} */
+/** @type {{label: string, text: (statistics: Statistics) => Child, test?: VersionTest}[]} */
 const VERSION_COLUMNS = [
-  { label: "Requests", text: statistics => countText(statistics) },
+  { label: "Requests", text: countText },
   { label: "Errors", text: errorRateText, test: "errors" },
-  { label: "Average", text: statistics => timeText(statistics, sumMark(statistics), statistics.average_ms), test: "average" },
-  { label: "Median", text: statistics => timeText(statistics, bucketMark(statistics), statistics.median_ms), test: "median" },
-  { label: "p95", text: statistics => quantileText(statistics, 0.95), test: "p95" },
-  { label: "p99", text: statistics => quantileText(statistics, 0.99), test: "p99" },
+  { label: "Average", text: averageAmount, test: "average" },
+  { label: "Median", text: statistics => latencyAmount(statistics, statistics.median_ms), test: "median" },
+  { label: "p95", text: statistics => quantileAmount(statistics, 0.95), test: "p95" },
+  { label: "p99", text: statistics => quantileAmount(statistics, 0.99), test: "p99" },
 ];
 
 /** @param {VersionRow} row @param {Verdict} verdict */
@@ -50,7 +45,7 @@ function versionRow({ route, current, baseline, verdicts }, app) {
       { title: verdict ? verdictTitle(verdict, verdicts?.undecided_reason) : undefined },
       isDifference(verdict) && [h(`span.change.${verdict === "worse" ? "bad" : betterTone}`, {}, verdict), " "],
       h("span.unit", {}, baseline ? text(baseline) : "–", " → "),
-      current ? text(current) : "–",
+      h("span", {}, current ? text(current) : "–"),
     );
   });
   return h("tr", {}, h("th.name", { scope: "row" }, h("div", {}, name)), cells);
@@ -76,8 +71,9 @@ function verdictText(verdict, reason, rows, pair) {
 }
 
 /** @param {Deploy} deploy */
-function deployText({ first_seen: firstSeen, took_over: tookOver }) {
-  return ` First seen ${moment(Date.parse(firstSeen))}${tookOver ? `; took over ${moment(Date.parse(tookOver))}` : ""}.`;
+function deployText({ first_seen: firstSeen, took_over: tookOver, rollback }) {
+  const how = rollback ? "Returned in a rollback" : "First seen";
+  return ` ${how} ${moment(Date.parse(firstSeen))}${tookOver ? `; took over ${moment(Date.parse(tookOver))}` : ""}.`;
 }
 
 /** Says that the charts lack earlier deploys. @param {number | undefined} from absent if the charts have all deploys */

@@ -54,22 +54,17 @@ function urgency(group) {
   return Math.min(...group.map(one => (isCritical(one) ? 0 : one.isWatched ? 3 : one.recovering_since ? 2 : 1)));
 }
 
+/** @param {Finding[]} group */
+function urgentFirst(group) {
+  return group.toSorted((one, other) => urgency([one]) - urgency([other]));
+}
+
 /** Returns the problems and the unconfirmed changes, most urgent first. @param {AttentionResponse | undefined} attention */
 export function findingsOf(attention) {
-  const all = [...(attention?.apps ?? []), ...(attention?.watching ?? []).map(finding => ({ ...finding, isWatched: true }))];
-  return byOrigin(all)
+  const watched = attention?.watching?.map(finding => ({ ...finding, isWatched: true, measured_at: attention.at }));
+  return byOrigin([...(attention?.apps ?? []), ...(watched ?? [])])
     .toSorted((one, other) => urgency(one) - urgency(other))
     .flat();
-}
-
-/** @param {Finding[]} group */
-function criticalMark(group) {
-  return group.some(isCritical) && h("span.chip.bad.critical", {}, "Critical");
-}
-
-/** A row is as red as its worst incident. @param {Finding[]} group */
-function rowTone(group) {
-  return group.some(isCritical) ? "bad" : phaseOf(group[0]).tone;
 }
 
 /** @param {Finding} finding */
@@ -83,21 +78,19 @@ export function findingsBy(field, findings = []) {
   return new Map(findings.toReversed().map(finding => [finding[field] ?? "", finding]));
 }
 
-/** Says which requests and which time `detail` covers. @param {Finding & {until?: string | null}} finding @returns {Child} */
+/** Says which requests and which time `detail` covers. @param {Finding} finding @returns {Child} */
 export function measurement(finding) {
-  const { app_id: app, problem, route, of_route: isOfRoute, cause, contrast, target, until, notice } = finding;
+  const { app_id: app, problem, route, of_route: isOfRoute, cause, contrast, target, until, notice, measured_at: at } = finding;
   if (notice || problem === "burning") return null;
-  if (contrast && cause) {
-    // A recorded incident keeps the contrast of its peak, also while it is open. A finding of the attention list has no `until`.
-    const period = until === undefined ? "over the last 5 minutes at most" : "in the worst minutes";
-    return ["Measured on all routes of ", nameText(`${cause.label} ${cause.value}`), `, ${period}.`];
-  }
-  if (problem === "silent" && cause && cause.label !== "route") {
-    return ["Measured on all routes of ", nameText(`${cause.label} ${cause.value}`), ", since the silence began."];
+  // A record keeps the contrast of its peak, also while it is open.
+  const recorded = until || contrast ? "in the worst minutes" : "when the incident was last updated";
+  const recent = at ? `in at most 5 minutes before ${recentTime(Date.parse(at))}` : recorded;
+  const time = problem === "silent" && !until ? "since the silence began" : recent;
+  if (cause && cause.label !== "route" && (contrast || problem === "silent")) {
+    return ["Measured on all routes of ", nameText(`${cause.label} ${cause.value}`), `, ${time}.`];
   }
   const subject = target ? ["the calls to ", nameText(target)] : isOfRoute && route ? nameText(route) : ["all routes of ", nameText(app)];
   const breadth = cause && cause.label !== "route" && [", with every ", nameText(cause.label)];
-  const time = until ? "in the worst minutes" : problem === "silent" ? "since the silence began" : "over the last 5 minutes at most";
   const basis = problem === "slower" && finding.from_buckets && !target ? "Estimated from histogram buckets for " : "Measured on ";
   return [basis, subject, breadth, `, ${time}.`];
 }
@@ -144,15 +137,21 @@ export function appAnchors(apps, href) {
   return [names, apps.length > names.length && ` and ${whole(apps.length - names.length)} more`];
 }
 
-/** @param {Finding} finding */
-function acknowledgement({ acknowledged, muted }) {
-  const taken = acknowledged && ["Acknowledged", acknowledged.by !== "anybody" && [" by ", nameText(acknowledged.by)], ". "];
-  return muted ? [taken, "Muted. "] : taken;
+/** Says which incidents of a row are acknowledged or muted. The others still notify. @param {Finding[]} group */
+function handling(group) {
+  const total = group.filter(one => one.id).length;
+  const phrase = (/** @type {unknown[]} */ some, /** @type {string} */ words) =>
+    some.length > 0 && `${sentence(some.length < total ? `${some.length} of ${total} ${words}` : words)} `;
+  const takers = group.flatMap(one => one.acknowledged?.by ?? []);
+  const names = [...new Set(takers)].filter(name => name !== "anybody").map(visibleName);
+  const taken = phrase(takers, names.length ? `acknowledged by ${names.join(", ")}` : "acknowledged");
+  return [taken, phrase(group.filter(one => one.muted), "muted")].filter(Boolean).join("");
 }
 
-/** @param {Finding[]} others @param {SubjectHref} href */
-function alsoAffected(others, href) {
-  return others.length > 0 && ["Also affected: ", appAnchors(others.map(other => other.app_id), href)];
+/** @param {Finding[]} group @param {SubjectHref} href */
+function alsoAffected(group, href) {
+  const [, ...others] = new Set(group.map(one => one.app_id));
+  return others.length > 0 && ["Also affected: ", appAnchors(others, href)];
 }
 
 /** Names the origin, and the other apps that suffer from it. @param {Finding} finding @param {Finding[]} others @param {SubjectHref} href */
@@ -161,14 +160,14 @@ function spread(finding, others, href) {
   const isElsewhere = origin && origin.app_id !== app;
   const unnamedTarget = !detail && !target && origin?.target;
   const parts = [
-    acknowledgement(finding),
+    handling([finding, ...others]),
     target && ["Only its calls to ", nameText(target), ". "],
     load && `${visibleName(load)} `,
     origin?.shared && ["Origin: ", nameText(origin.target ?? ""), ", which several apps share. "],
     unnamedTarget && !origin.shared && ["Origin: ", nameText(unnamedTarget), ", which ", appAnchor(origin.app_id, href), " calls. "],
     isElsewhere && !origin.shared && !unnamedTarget && ["Origin: ", appAnchor(origin.app_id, href), ". "],
     detail && !target && (isElsewhere || origin?.target) && `${sentence(visibleName(detail))} `,
-    alsoAffected(others, href),
+    alsoAffected([finding, ...others], href),
   ];
   return parts.some(Boolean) && h("span.spread", {}, parts);
 }
@@ -195,10 +194,20 @@ function byOrigin(findings) {
   return [...groups.values()];
 }
 
-/** @param {Finding[]} group @param {Child} when @param {SubjectHref} href */
-function whenAndDetails(group, when, href) {
+/** @param {Finding[]} group @param {Child} when @param {SubjectHref} href @param {Child} subject @param {Child[]} evidence */
+function problemRow(group, when, href, subject, ...evidence) {
   const id = group.find(one => one.id)?.id;
-  return h("p.since", {}, when, id && h("a", { href: href("", "", { incident: id, from: "", to: "" }) }, "Details"));
+  const isRed = group.some(isCritical);
+  // The node does not store when an incident became critical.
+  const mark = isRed && h("span.chip.bad.critical", {}, group[0].isPast ? "Critical at worst" : "Critical");
+  return h(
+    `li.${isRed ? "bad" : phaseOf(urgentFirst(group)[0]).tone}`,
+    {},
+    problemChip(group[0]),
+    subject,
+    h("p.evidence", {}, mark, evidence),
+    h("p.since", {}, when, id && h("a", { href: href("", "", { incident: id, from: "", to: "" }) }, "Details")),
+  );
 }
 
 /** @param {Finding} finding @param {Child} when @param {SubjectHref} href @param {Finding[]} others with the same origin */
@@ -206,45 +215,33 @@ export function findingRow(finding, when, href, others = []) {
   const { app_id: app, detail = "" } = finding;
   // The page of the cause shows a higher rate. If the cause is a label, the detail already says so.
   const isDiluted = finding.cause?.label === "route" && !finding.of_route && ["failing", "rejecting"].includes(finding.problem);
-  return h(
-    `li.${rowTone([finding, ...others])}`,
-    {},
-    problemChip(finding),
+  return problemRow(
+    [finding, ...others],
+    when,
+    href,
     h("a.app", { href: href(finding.notice ? "" : app, "", { label: "" }) }, nameText(app)),
-    h(
-      "p.evidence",
-      {},
-      criticalMark([finding, ...others]),
-      h("b", {}, visibleName(detail)),
-      isDiluted && h("span", {}, " (whole app)"),
-      explanation(finding, href),
-      finding.from_buckets && bucketsTag(),
-      spread(finding, others, href),
-    ),
-    whenAndDetails([finding, ...others], when, href),
+    h("b", {}, visibleName(detail)),
+    isDiluted && h("span", {}, " (whole app)"),
+    explanation(finding, href),
+    finding.from_buckets && bucketsTag(),
+    spread(finding, others, href),
   );
 }
 
 /** The row of a target that several apps have trouble with. @param {Finding[]} group @param {Child} when @param {SubjectHref} href */
 function sharedRow(group, when, href) {
-  const [first, ...others] = group;
+  const [first] = group;
   const { origin, origin_detail: calls, detail = "" } = first;
   const basis = first.target ? " (only these calls)" : first.from_buckets && " (from buckets)";
   const own = [appAnchor(first.app_id, href), basis, `: ${visibleName(detail)}. `];
-  return h(
-    `li.${rowTone(group)}`,
-    {},
-    problemChip(first),
+  return problemRow(
+    group,
+    when,
+    href,
     h("a.app", { href: href("", "", { view: "map", search: "" }) }, nameText(origin?.target ?? "")),
-    h(
-      "p.evidence",
-      {},
-      criticalMark(group),
-      h("b", {}, calls ? visibleName(calls) : `several apps ${first.recovering_since ? "had" : "have"} trouble with it`),
-      calls && origin && h("span", {}, " (from ", nameText(origin.app_id), ")"),
-      h("span.spread", {}, acknowledgement(first), own, alsoAffected(others, href)),
-    ),
-    whenAndDetails(group, when, href),
+    h("b", {}, calls ? visibleName(calls) : `several apps ${first.recovering_since || first.until ? "had" : "have"} trouble with it`),
+    calls && origin && h("span", {}, " (from ", nameText(origin.app_id), ")"),
+    h("span.spread", {}, handling(group), own, alsoAffected(group, href)),
   );
 }
 
@@ -257,14 +254,16 @@ function sinceText(finding, at) {
   return finding.began_earlier ? `since ${start} or earlier` : [`since ${start}`, h("span.wide", {}, ` · ${elapsed(lastedMs)}`)];
 }
 
+/** @param {Finding[]} group of one fault, the origin first @param {(first: Finding) => Child} whenOf @param {SubjectHref} href */
+export function faultRow(group, whenOf, href) {
+  const [first, ...others] = group;
+  if (!first.origin?.shared || !others.length) return findingRow(first, whenOf(first), href, others);
+  return sharedRow(urgentFirst(group), whenOf(urgentFirst(group)[0]), href);
+}
+
 /** @param {Finding[]} findings @param {string} at @param {SubjectHref} href */
 export function findingList(findings, at, href) {
-  const rows = byOrigin(findings).map(group => {
-    const [first, ...others] = group;
-    const when = sinceText(first, Date.parse(at));
-    return first.origin?.shared && others.length ? sharedRow(group, when, href) : findingRow(first, when, href, others);
-  });
-  return h("ul.findings", {}, rows);
+  return h("ul.findings", {}, byOrigin(findings).map(group => faultRow(group, first => sinceText(first, Date.parse(at)), href)));
 }
 
 /** An empty section is hidden, and keeps the elements after it in place when a problem appears. @param {Child[]} body */
@@ -272,10 +271,13 @@ export function attentionSection(...body) {
   return h("section.card.attention", { "aria-label": "Needs attention", hidden: !body.some(Boolean) }, body);
 }
 
-/** Says which apps could not be checked. @param {AttentionResponse | undefined} attention */
-export function uncheckedNote(attention) {
-  const detail = attention?.unavailable ?? attention?.unchecked?.detail;
-  return detail ? h("p.calm", {}, icon("alert"), h("b", {}, sentence(visibleName(detail)))) : null;
+/** Says what could not be checked. @param {AttentionResponse | undefined} attention @param {Outlook} outlook */
+export function uncheckedNote(attention, { doubt }) {
+  // A time that is too long ago for a check gets no verdict, and needs no warning.
+  if (!attention || (attention.isPast && attention.unavailable && !attention.hasFailed)) return null;
+  const detail = attention.unavailable ?? attention.unchecked?.detail;
+  const text = [doubt, detail && sentence(visibleName(detail))].filter(Boolean).join(" ");
+  return text && h("p.calm", {}, icon("alert"), h("b", {}, text));
 }
 
 /** @param {Child} text */
@@ -332,8 +334,7 @@ function unknownClosingsNote(when) {
  */
 export function noProblemNote(attention, subject, closed, { now, doubt }) {
   if (!attention) return neutralNote("Checking for problems…");
-  if (attention.unavailable || attention.unchecked) return null;
-  if (doubt) return h("p.calm", {}, icon("alert"), doubt);
+  if (attention.unavailable || attention.unchecked || doubt) return null;
   if (closed.length) return closed.map(closedNote);
   const when = checkedWhen(attention, now);
   if (!attention.app_count) return neutralNote(`This app has no recent events to check ${when}.`);
@@ -350,8 +351,7 @@ export function noProblemNote(attention, subject, closed, { now, doubt }) {
 function emptyListNote(attention, options, { now, doubt }) {
   const { closed, app_count: count } = attention;
   const when = checkedWhen(attention, now);
-  if (attention.unavailable) return null;
-  if (doubt) return h("p.calm", {}, icon("alert"), doubt);
+  if (attention.unavailable || doubt) return null;
   if (closed?.length) {
     const verdict = h("b", {}, count ? `No new problem is detected ${when}.` : `No app has recent events to check ${when}.`);
     const caveat = " A closed incident stays closed while its problem lasts, so check the following:";
@@ -372,7 +372,7 @@ function emptyListNote(attention, options, { now, doubt }) {
 export function attentionCard(attention, options, outlook) {
   if (!attention) return attentionSection(neutralNote("Checking for problems…"));
   const findings = findingsOf(attention);
-  if (!findings.length) return attentionSection(uncheckedNote(attention), emptyListNote(attention, options, outlook));
+  if (!findings.length) return attentionSection(uncheckedNote(attention, outlook), emptyListNote(attention, options, outlook));
   const { href, rows, moreHref } = options;
   const when = checkedWhen(attention, outlook.now);
   const groups = byOrigin(findings);
@@ -381,15 +381,16 @@ export function attentionCard(attention, options, outlook) {
   const critical = cut.filter(isCritical).length;
   const rest = `${whole(cut.length + unlisted)} more${critical ? `, including ${whole(critical)} critical` : ""}`;
   const { flagged_count: count } = attention;
-  const flagged = count ? `${whole(count)} of ${counted(attention.app_count, "app")}` : "open incidents";
+  const uncounted = attention.apps.length ? "open incidents" : "unconfirmed changes";
+  const flagged = count ? `${whole(count)} of ${counted(attention.app_count, "app")}` : uncounted;
   return attentionSection(
     h(
       "header",
       {},
       h("h2", {}, attention.apps.length ? "Needs attention" : "Watching"),
-      h("p.unit", {}, `${attention.apps.length ? flagged : "unconfirmed changes"} ${when} · numbers of the last minutes`),
+      h("p.unit", {}, outlook.doubt ? "as far as is known" : `${flagged} ${when} · numbers of the last minutes`),
     ),
-    uncheckedNote(attention),
+    uncheckedNote(attention, outlook),
     attention.all_silent &&
       h("p.calm", {}, icon("silent"), h("b", {}, "No app is sending events. Check the senders, their API key and the network.")),
     findingList(groups.slice(0, rows).flat(), attention.at, href),

@@ -3,7 +3,7 @@
 import { stepTitle, timeAxis } from "./charts.js";
 import { compact, durationText, percent, whole } from "./format.js";
 import { chart, logTicks } from "./plot.js";
-import { PERCENTILES } from "./statistics.js";
+import { PERCENTILES, bucketMark } from "./statistics.js";
 import { totalCount } from "./timeline.js";
 import { placeholder } from "./widgets.js";
 
@@ -77,7 +77,8 @@ export function heatmap(timeline, options) {
       const fullest = column.toSorted((one, other) => other.count - one.count)[0];
       const number = y ? Math.floor(bucketPosition(y)) : fullest && numberOf(fullest);
       const bucket = column.find(one => numberOf(one) === number);
-      const cell = number === undefined ? [] : [{ label: bucketTitle(number, bucket), value: whole(bucket?.count ?? 0), color: "heat" }];
+      const value = bucketMark(timeline.steps[index].point) + whole(bucket?.count ?? 0);
+      const cell = number === undefined ? [] : [{ label: bucketTitle(number, bucket), value, color: "heat" }];
       return { title: stepTitle(timeline.steps[index]), rows: [...cell, { label: "All requests", value: whole(totalCount(column)) }] };
     },
   });
@@ -111,10 +112,10 @@ export function histogram(statistics) {
     describe: index => ({
       title: bucketTitle(low + index, bars[index]),
       rows: [
-        { label: "Requests", value: whole(bars[index]?.count ?? 0), color: "heat" },
+        { label: "Requests", value: bucketMark(statistics) + whole(bars[index]?.count ?? 0), color: "heat" },
         {
           label: "This fast or faster",
-          value: percent(totalCount(buckets.filter(bucket => numberOf(bucket) <= low + index)) / statistics.count),
+          value: bucketMark(statistics) + percent(totalCount(buckets.filter(bucket => numberOf(bucket) <= low + index)) / statistics.count),
         },
       ],
     }),

@@ -23,9 +23,9 @@ const RATE_DROP_RATIO = 0.5;
 /** Explains the mark of `bucketMark`. */
 export const BUCKETS_NOTE = "Response times with ≈ are estimated from histogram buckets.";
 
-/** Returns the mark for a percentile. @param {Statistics} statistics */
+/** Returns the mark for a percentile, or a part of a distribution. @param {Statistics | undefined} statistics */
 export function bucketMark(statistics) {
-  return statistics.from_buckets ? "≈" : "";
+  return statistics?.from_buckets ? "≈" : "";
 }
 
 /** Returns the mark for an average or a total time. @param {Statistics} statistics */

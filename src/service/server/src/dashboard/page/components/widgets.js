@@ -1,7 +1,7 @@
 // The building blocks of all views: icons, cards, tiles, tables and messages.
 
 import { h } from "./dom.js";
-import { visibleName } from "./format.js";
+import { moment, visibleName } from "./format.js";
 
 const ICONS = {
   search: "M7 12A5 5 0 1 0 7 2a5 5 0 0 0 0 10Zm7 2-3.4-3.4",
@@ -44,9 +44,10 @@ export function bucketsTag() {
   return h("span.tag", { title: "The response times are estimated from histogram buckets" }, "from buckets");
 }
 
-/** Says what a list cannot show. @param {Gap[]} [gaps] */
+/** Says what a list cannot show, with its times in the page's zone. @param {Gap[]} [gaps] */
 export function gapsRemark(gaps = []) {
-  return gaps.length > 0 && h("p.remark.gaps", {}, gaps.map(gap => gap.detail).join(" "));
+  const text = gaps.map(gap => gap.detail).join(" ");
+  return text && h("p.remark.gaps", {}, text.replace(/\d{4}-[\d-]+T[\d:]+Z/g, time => moment(Date.parse(time))));
 }
 
 /** Shows the parts of a message that are between backticks as code. @param {string} text */

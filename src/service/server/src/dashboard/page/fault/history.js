@@ -87,14 +87,9 @@ function entriesOf(member) {
 
 /** Joins the entries that have the same text in the same minute, and sorts them by time. @param {HistoryEntry[]} entries */
 function mergedEntries(entries) {
-  /** @type {Map<string, HistoryEntry>} */
-  const merged = new Map();
-  for (const entry of entries) {
-    const key = `${Math.floor(entry.at / MINUTE)} ${entry.text}`;
-    const earlier = merged.get(key);
-    merged.set(key, earlier ? { ...earlier, apps: [...new Set([...earlier.apps, ...entry.apps])] } : entry);
-  }
-  return [...merged.values()].toSorted((one, other) => one.at - other.at);
+  const sorted = entries.toSorted((one, other) => one.at - other.at);
+  const groups = Map.groupBy(sorted, ({ at, text }) => `${Math.floor(at / MINUTE)} ${text}`);
+  return [...groups.values()].map(group => ({ ...group[0], apps: [...new Set(group.flatMap(entry => entry.apps))] }));
 }
 
 /** @param {Mute} mute */

@@ -52,9 +52,12 @@ export function labeledSeries(app, { label, value }) {
 }
 
 /**
- * Returns the failing incident that is nearest to the origin. A dead app reports no errors, but its caller does.
+ * Returns the failing incident on this one's chain that is nearest to the origin. A dead app reports no errors, but its caller does.
  * @param {Incident} incident wins a tie @param {Incident[]} members
  */
 export function witnessOf(incident, members) {
-  return originFirst([incident, ...members]).find(member => member.problem === "failing");
+  const failing = originFirst([incident, ...members]).filter(member => member.problem === "failing");
+  // Other callers of a shared target have other errors. Only the callers of the origin's app can tell about that app.
+  const isOnChain = (/** @type {Incident} */ member) => chainOf(incident).includes(member.app_id);
+  return failing.find(isOnChain) ?? failing.find(member => chainOf(member).includes(incident.origin?.app_id ?? incident.app_id));
 }

@@ -35,7 +35,14 @@ export function faultSource(state) {
       if (incident.notice) return { incident, members };
       const isScoped = list?.gaps?.some(gap => gap.reason === "scope");
       publish({ incident, members, isScoped });
-      return { incident, members, isScoped, evidence: await readEvidence(stateAround(state, incident), incident, members, signal) };
+      // A record follows only large changes of its numbers. The attention list has the current ones.
+      /** @type {[Evidence, AttentionResponse | undefined]} */
+      const [evidence, attention] = await Promise.all([
+        readEvidence(stateAround(state, incident), incident, members, signal),
+        members.some(member => !member.until) ? ifAvailable(query("v1/attention", { limit: 1000 }, signal)) : undefined,
+      ]);
+      const current = (/** @type {Incident} */ member) => ({ ...member, ...attention?.apps.find(({ id }) => id === member.id) });
+      return { incident: current(incident), members: members.map(current), isScoped, evidence };
     },
   };
 }

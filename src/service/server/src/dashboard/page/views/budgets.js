@@ -8,7 +8,7 @@ import { card, gapsRemark, head, message, meter, nameText, pageHeading, placehol
 import { coverage, timeControls } from "../controls.js";
 import { monthDropdown, selectedMonth } from "../months.js";
 import { rangeParams } from "../sources.js";
-import { selectedSpan, subjectLink } from "../state.js";
+import { currentState, rangeName, selectedSpan, subjectLink } from "../state.js";
 
 /** @param {State} state @returns {Source<BudgetList>} */
 function budgetsSource(state) {
@@ -47,7 +47,8 @@ function budgetRank({ remaining, state }) {
 function budgetSubject({ goal, budget }) {
   const app = budget.app_id;
   const { prefix, route, environment } = goal;
-  const href = subjectLink(app, route ?? "", { label: environment ? `environment:${environment}` : "", tab: "objectives" });
+  const label = environment ? `environment:${environment}` : "";
+  const href = subjectLink(app, route ?? "", { label, tab: "objectives", range: currentState().from ? "" : rangeName(currentState()) });
   const scope = [route ? nameText(route) : "All routes", environment && [" in ", nameText(environment)], serviceHoursText(goal)];
   const staging = stagingText(budget, goal);
   return [app ? h("a", { href }, nameText(app)) : nameText(`${prefix}*`), " ", h("small", {}, scope, staging && `, ${staging}`)];

@@ -1,7 +1,7 @@
 // The views of an app's outgoing calls: the list of all targets, and the charts of one target or operation.
 
-import { CALLS_KEEP_MS, CALL_COLUMNS, appLinks, callParams, callsCard, callsPerRequest, callsRow, callsSource } from "../calls.js";
-import { callsTable, operationLink, readCalls, timePerRequest } from "../calls.js";
+import { CALL_COLUMNS, appLinks, callsCard, callsPerRequest, callsRow, callsSource } from "../calls.js";
+import { callsTable, operationLink, optionalCalls, timePerRequest } from "../calls.js";
 import { redCharts } from "../components/charts.js";
 import { h } from "../components/dom.js";
 import { compact, countText, durationText, spanOf, throughput } from "../components/format.js";
@@ -14,12 +14,6 @@ import { csvButton, fetchCsv } from "../download.js";
 import { MAP_CALLS_MAX } from "../present.js";
 import { seriesSource, usualSource } from "../sources.js";
 import { ROWS_MAX, callsLink, prefixOf, subjectLink } from "../state.js";
-
-/** @param {State} state @param {Params} limits @returns {Source<CallList>} */
-function appCallsSource(state, limits) {
-  const selection = { app_id: state.app, limit: ROWS_MAX, ...limits };
-  return { key: ["app calls", callParams(state, selection)], keepMs: CALLS_KEEP_MS, load: signal => readCalls(state, selection, signal) };
-}
 
 /** @param {State} state @returns {Child} */
 function callCrumbs({ app, target, operation }) {
@@ -66,7 +60,7 @@ function otherCallersCard({ app, target }, graph) {
 
 /** @type {View<{calls: CallList}>} */
 export const callsView = {
-  sources: state => ({ calls: appCallsSource(state, {}) }),
+  sources: state => ({ calls: callsSource(state, { app_id: state.app, limit: ROWS_MAX }) }),
 
   heading: (state, { calls }) => pageHeading(callCrumbs(state), coverage(state, calls, undefined), timeControls(state)),
 
@@ -76,10 +70,10 @@ export const callsView = {
 /** @type {View<TargetData>} */
 export const targetView = {
   sources: state => ({
-    calls: appCallsSource(state, { operations: ROWS_MAX }),
+    calls: callsSource(state, { app_id: state.app, limit: ROWS_MAX, operations: ROWS_MAX }),
     series: seriesSource(state),
     usual: usualSource(state),
-    ...(state.operation ? {} : { graph: callsSource(state, { prefix: prefixOf({ ...state, app: "" }), limit: MAP_CALLS_MAX }) }),
+    ...(state.operation ? {} : { graph: optionalCalls(state, { prefix: prefixOf({ ...state, app: "" }), limit: MAP_CALLS_MAX }) }),
   }),
 
   heading(state, { calls, series }) {

@@ -1,6 +1,6 @@
 // The view of the cluster: warnings, nodes, partitions, sources, notifications, lag, disk and quarantine.
 
-import { get, getOptional, unless } from "../api.js";
+import { get, optionalSource, unless } from "../api.js";
 import { h } from "../components/dom.js";
 import { MINUTE, bytes, compact, counted, moment, sentence, visibleName, whole } from "../components/format.js";
 import { amount, card, head, message, nameText, pageHeading, statusText, table, tile, withCode } from "../components/widgets.js";
@@ -174,14 +174,15 @@ function lagText({ lag_records: records, prometheus }) {
 /** @param {SourceStatus[]} sources @param {ClusterResponse} cluster */
 function sourcesCard(sources, { nodes }) {
   if (!sources.length) return null;
-  const heads = [head("Source", "name"), head("Topic", "text.wide"), head("State", "text"), head("Node", "text.wide"), head("Lag")];
-  heads.push(head("Accepted", "number.wide"), head("Rejected", "number.wide"));
+  const hasTopics = sources.some(source => !source.prometheus);
+  const heads = [head("Source", "name"), hasTopics && head("Topic", "text.wide"), head("State", "text"), head("Node", "text.wide")];
+  heads.push(head("Lag"), head("Accepted", "number.wide"), head("Rejected", "number.wide"));
   const rows = sources.map(source =>
     h(
       "tr",
       {},
       h("th.name", { scope: "row" }, source.name),
-      h("td.wide", {}, source.prometheus ? "(Prometheus)" : source.topic),
+      hasTopics && h("td.wide", {}, source.prometheus ? "(Prometheus)" : source.topic),
       h("td", {}, statusText(SOURCE_TONES[source.state], source.state)),
       h("td.wide", {}, h("bdi", {}, nodes.find(node => node.id === source.node)?.name ?? "–")),
       h("td.number", {}, lagText(source)),
@@ -272,26 +273,23 @@ function securityCard({ security }) {
   );
 }
 
-/** The table has only numbers, so nothing needs quoting. @param {ClusterResponse} cluster */
-async function partitionsCsv({ partitions }) {
-  const rows = partitions.map(({ id, leader, replicas, lag_events, log_bytes }) => [id, leader, replicas.join(" "), lag_events, log_bytes]);
+/** @param {ClusterResponse} cluster */
+async function partitionsCsv({ nodes, partitions }) {
+  const names = (/** @type {(number | null)[]} */ ids) =>
+    `"${nodes.flatMap(node => (ids.includes(node.id) ? node.name.replaceAll('"', '""') : [])).join(" ")}"`;
+  const rows = partitions.map(one => [one.id, names([one.leader]), names(one.replicas), one.lag_events, one.log_bytes]);
   return new Blob(["partition,leader,replicas,lag_events,log_bytes\n", ...rows.map(row => `${row.join(",")}\n`)], { type: "text/csv" });
 }
 
 /** @type {View<ClusterData>} */
 export const clusterView = {
   sources: () => ({
-    positions: { key: "positions", isOptional: true, load: signal => getOptional("v1/cluster/replicas", {}, signal) },
+    positions: optionalSource("v1/cluster/replicas"),
     quarantined: { key: "quarantine", load: async signal => ({ quarantine: await unless(403, get("v1/quarantine", {}, signal)) }) },
     kafka: { key: "kafka", load: async signal => ({ statuses: await unless(403, get("v1/cluster/sources", {}, signal)) }) },
-    notifications: { key: "notifications", isOptional: true, load: signal => getOptional("v1/notifications", {}, signal) },
+    notifications: optionalSource("v1/notifications"),
     // This query reads the last hour of all apps.
-    uncovered: {
-      key: "uncovered",
-      isOptional: true,
-      keepMs: MINUTE,
-      load: signal => getOptional("v1/notifications/uncovered", {}, signal),
-    },
+    uncovered: optionalSource("v1/notifications/uncovered", {}, { keepMs: MINUTE }),
   }),
 
   heading() {

@@ -1,13 +1,14 @@
 // The view of one app, or of one of its routes. It first says whether the app is healthy and what has changed. The rest is in tabs.
 
-import { muteMenu, muteNotices, mutesSource } from "../actions.js";
+import { muteMenu, muteNotices } from "../actions.js";
+import { optionalSource } from "../api.js";
 import { callCards, callSources, routeCallsCard } from "../calls.js";
 import { attentionSection, findingList, findingsBy, measurement, noProblemNote, uncheckedNote } from "../components/attention.js";
 import { findingsOf } from "../components/attention.js";
 import { percentileLegend, redCharts } from "../components/charts.js";
 import { heatmap, histogram } from "../components/distribution.js";
 import { h } from "../components/dom.js";
-import { durationText, spanOf } from "../components/format.js";
+import { MINUTE, durationText, spanOf } from "../components/format.js";
 import { statusCards } from "../components/outcomes.js";
 import { splitCharts } from "../components/split.js";
 import { bucketsRemark, hasTimes, incompleteNote, statisticTiles, untimedNote } from "../components/statistics.js";
@@ -22,14 +23,14 @@ import { findingsInView, incidentBands, incidentsSource, pastIncidentsCard } fro
 import { labelsSource, splitSource, versionsSource } from "../label-sources.js";
 import { filterBar, labelCards, mixedEnvironmentsNotice } from "../labels.js";
 import { lacksNotices } from "../lacks.js";
-import { linkBar, linksSource } from "../links.js";
-import { objectiveCards, objectiveOf, objectivesInView, objectivesSource } from "../objectives.js";
+import { linkBar } from "../links.js";
+import { objectiveCards, objectiveOf, objectivesInView } from "../objectives.js";
 import { lastMinutes } from "../present.js";
 import { attentionSource, rankingSource, seriesSource, summarySource, usualSource } from "../sources.js";
 import { absoluteRange, canGroupBy, comparisonOf, link, subjectLink } from "../state.js";
 import { COMPARISONS, rankingCard, rankingCsv } from "../table.js";
 import { omittedDeploysNote, versionsCard } from "../versions.js";
-import { emptyRange, histogramNotices, metricsOnlySource } from "./empty.js";
+import { emptyRange, histogramNotices } from "./empty.js";
 
 /** @param {State} state */
 function breadcrumbs({ app, route }) {
@@ -123,10 +124,11 @@ export const detailView = {
     labels: labelsSource(state),
     versions: versionsSource(state),
     incidents: incidentsSource(state),
-    objectives: objectivesSource(state),
-    links: linksSource(),
-    mutes: mutesSource(),
-    metricsOnly: metricsOnlySource(),
+    // Each budget reads 30 days.
+    objectives: optionalSource("v1/objectives", { app_id: state.app }, { keepMs: MINUTE }),
+    links: optionalSource("v1/links"),
+    mutes: optionalSource("v1/mutes"),
+    metricsOnly: optionalSource("v1/otlp/metrics-only"),
     failed: exemplarsSource(state, "failed"),
     slowest: exemplarsSource(state, "slowest"),
     ...callSources(state),
@@ -142,7 +144,7 @@ export const detailView = {
     ),
     filterBar(state, labels),
     muteNotices(mutes, [state.app]),
-    lacksNotices(totals),
+    lacksNotices(totals?.top),
     mixedEnvironmentsNotice(state, labels),
     !state.wall && histogramNotices(metricsOnly, app => app === state.app),
     !state.wall && routes?.top.notices?.map(notice => h("p.notice.plain", {}, h("span", {}, notice))),
@@ -153,11 +155,14 @@ export const detailView = {
     const findings = findingsInView(state, findingsOf(attention));
     const rows = findings.map(finding => [findingList([finding], attention?.at ?? "", subjectLink), measurementFooter(state, finding)]);
     const list = rows.length > 0 && rows;
+    const outlook = outlookOf(attention);
     const byHour = hoursCard(state, hours, downloadName(state));
     if (totals?.latest) {
-      const problem = attentionSection(uncheckedNote(attention), list);
+      const problem = attentionSection(uncheckedNote(attention, outlook), list);
       const hasDay = Boolean(state.date || hours?.points?.length);
-      return [problem, emptyRange(state, totals.latest), hasDay && byHour, pastIncidentsCard(state, incidents), callCards(state, others)];
+      const goals = objectivesInView(state, objectives).length > 0 && objectivesTab(state, { objectives, labels }).cards;
+      const past = pastIncidentsCard(state, incidents);
+      return [problem, emptyRange(state, totals.latest), goals, hasDay && byHour, past, callCards(state, others)];
     }
     const summary = totals?.summary;
     const timeline = series?.timeline;
@@ -167,10 +172,10 @@ export const detailView = {
     const routesCsv = routes && csvButton("Download routes as CSV", `${downloadName(state)} routes`, () => rankingCsv(routes));
     const [failures, slowest] = exemplarCards(state, others);
     const closed = findingsInView(state, attention?.closed);
-    const verdict = list || noProblemNote(attention, state.route ? "route" : "app", closed, outlookOf(attention));
+    const verdict = list || noProblemNote(attention, state.route ? "route" : "app", closed, outlook);
     const untimed = untimedNote(summary);
     return [
-      attentionSection(uncheckedNote(attention), verdict),
+      attentionSection(uncheckedNote(attention, outlook), verdict),
       scopeHeading(state, selectionName(state), summary && spanOf(summary)),
       summary ? statisticTiles(summary, rate, COMPARISONS[comparisonOf(state)]) : h("dl.tiles.pending.two-rows"),
       h("div.stack", {}, bucketsRemark(summary), untimed && h("p.remark", {}, untimed), incompleteNote(summary)),

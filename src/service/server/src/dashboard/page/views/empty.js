@@ -1,14 +1,13 @@
 // What a range without events shows: the way to the latest data, or how to get data in.
 // The notices here name the services that reach the cluster although none of their requests is counted.
 
-import { getOptional, serverUrl, session } from "../api.js";
+import { serverUrl, session } from "../api.js";
 import { h } from "../components/dom.js";
 import { counted, iso, moment, visibleName } from "../components/format.js";
 import { icon, message, withCode } from "../components/widgets.js";
 import { rangeShowing } from "../extent.js";
 import { rejectionsText } from "../health.js";
 import { RANGES, link, rangeName } from "../state.js";
-import { importFiles } from "../upload.js";
 
 const METRICS_ONLY_NAMES = 5;
 /** Each app has its own advice, and the notices must leave room for the view. */
@@ -19,11 +18,6 @@ const ONLY_METRICS = "metrics, which Hourmark discards, but no requests. Check t
 const ONLY_OTHER_SPANS =
   "spans, but no requests. Only server and consumer spans count: install the instrumentation of the web framework or the queue, " +
   "and check “hourmark otlp list”.";
-
-/** @returns {Source<MetricsOnly | undefined>} */
-export function metricsOnlySource() {
-  return { key: ["metrics-only"], isOptional: true, load: signal => getOptional("v1/otlp/metrics-only", {}, signal) };
-}
 
 /** @param {MetricsOnly | undefined} list @returns {Child} */
 export function withoutRequestsNotices(list) {
@@ -84,20 +78,13 @@ function shellWord(text) {
   return `$'${encoded.replace(/[^\w./:@-]/g, byte => `\\x${byte.charCodeAt(0).toString(16).padStart(2, "0")}`)}'`;
 }
 
-/** @param {{target: HTMLInputElement}} event */
-function importChosenFile({ target }) {
-  importFiles([...(target.files ?? [])]);
-  target.value = "";
-}
-
 function dropzone() {
   return h(
     "label.dropzone",
-    {},
+    { for: "files" },
     icon("upload"),
     h("span", {}, h("b", {}, "Drop a file here, or ", h("u", {}, "choose one"))),
     h("span", {}, "JMeter, k6 or Gatling results, access logs, NDJSON or CSV, up to 16 MiB"),
-    h("input.spoken", { type: "file", multiple: true, onchange: importChosenFile }),
   );
 }
 

@@ -1,7 +1,7 @@
 // The view of one incident, with the others of its fault: what broke, why, who is affected, and what has happened since.
 
-import { incidentActions, muteNotices, mutesSource } from "../actions.js";
-import { serverNow } from "../api.js";
+import { incidentActions, muteNotices } from "../actions.js";
+import { optionalSource, serverNow } from "../api.js";
 import { appAnchor, findingRow, phaseOf } from "../components/attention.js";
 import { redCharts } from "../components/charts.js";
 import { h } from "../components/dom.js";
@@ -14,7 +14,7 @@ import { originFirst, sourceOf, witnessOf } from "../fault/members.js";
 import { faultSource, stateAround } from "../fault/source.js";
 import { causeCard, symptomCard } from "../fault/story.js";
 import { incidentBands, incidentSpan } from "../incidents.js";
-import { linkBar, linksSource } from "../links.js";
+import { linkBar } from "../links.js";
 import { link, subjectLink } from "../state.js";
 import { omittedDeploysNote } from "../versions.js";
 
@@ -66,7 +66,7 @@ function exampleCards(around, { incident, members, evidence }, links) {
 
 /** @type {View<IncidentData>} */
 export const incidentView = {
-  sources: state => ({ fault: faultSource(state), links: linksSource(), mutes: mutesSource() }),
+  sources: state => ({ fault: faultSource(state), links: optionalSource("v1/links"), mutes: optionalSource("v1/mutes") }),
 
   heading(state, { fault, links, mutes }) {
     const incident = fault?.incident;
@@ -74,7 +74,7 @@ export const incidentView = {
       pageHeading(
         [h("a.back", { href: subjectLink("", "", { from: "", to: "" }) }, "Apps"), " ", incident ? incidentTitle(incident) : "Incident"],
         incident && `Began ${moment(Date.parse(incident.since))} · ${incidentStatus(incident)} · incident ${incident.id}`,
-        incidentActions(fault?.members ?? []),
+        incidentActions(fault?.members ?? [], mutes),
       ),
       muteNotices(mutes, fault?.members.map(member => member.app_id) ?? []),
       incident && linkBar(stateAround(state, incident), links),

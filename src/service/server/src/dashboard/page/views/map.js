@@ -1,14 +1,16 @@
 // The service map: which apps have called what in the time range, and how healthy they are at its end.
 
-import { CALLS_KEEP_MS, callParams, readCalls } from "../calls.js";
+import { callsSource } from "../calls.js";
 import { findingsBy, findingsOf, phaseOf, uncheckedNote } from "../components/attention.js";
 import { h } from "../components/dom.js";
 import { counted, durationText, percent, shortName, throughput, visibleName, whole } from "../components/format.js";
 import { graphPicture } from "../components/graph-picture.js";
 import { appNode, edgesOf, neighborhood, nodesOf, originNode } from "../components/graph.js";
+import { sumMark } from "../components/statistics.js";
 import { errorShare, totalCount } from "../components/timeline.js";
 import { card, dropdown, gapsRemark, message, pageHeading, placeholder } from "../components/widgets.js";
 import { coverage, timeControls } from "../controls.js";
+import { outlookOf } from "../health.js";
 import { MAP_CALLS_MAX, presentRate, presentSource, presentText, requestRate } from "../present.js";
 import { callsLink, go, prefixOf, subjectLink } from "../state.js";
 
@@ -107,7 +109,8 @@ function mapBox({ id, name, kind }, edges, health, center) {
   const finding = own ?? cause;
   const tone = finding ? phaseOf(finding).tone : !isApp && isFailing(parts) ? "bad" : "plain";
   const timedCount = totalCount(parts) - parts.reduce((sum, part) => sum + (part.untimed_count ?? 0), 0);
-  const average = timedCount > 0 && `avg ${durationText(parts.reduce((sum, part) => sum + part.sum_ms, 0) / timedCount)}`;
+  const mark = parts.map(sumMark).find(Boolean) ?? "";
+  const average = timedCount > 0 && `avg ${mark}${durationText(parts.reduce((sum, part) => sum + part.sum_ms, 0) / timedCount)}`;
   const label = own && (own.target ? `Calls ${phaseOf(own).label.toLowerCase()}` : phaseOf(own).label);
   const status = [label, errorsText(parts)].filter(Boolean).join(" · ");
   const content = [
@@ -157,19 +160,13 @@ function mapCard(state, graph, present) {
     graphPicture(shown, node => mapBox(node, all, health, center), edge => edgeLook(edge, health), focus),
     h("p.remark", {}, extent, key),
     gapsRemark(graph.gaps),
-    uncheckedNote(present.attention),
+    uncheckedNote(present.attention, outlookOf(present.attention)),
   );
 }
 
 /** @type {View<MapData>} */
 export const mapView = {
-  sources(state) {
-    const selection = { prefix: prefixOf(state), limit: MAP_CALLS_MAX };
-    return {
-      graph: { key: ["calls", callParams(state, selection)], keepMs: CALLS_KEEP_MS, load: signal => readCalls(state, selection, signal) },
-      present: presentSource(state),
-    };
-  },
+  sources: state => ({ graph: callsSource(state, { prefix: prefixOf(state), limit: MAP_CALLS_MAX }), present: presentSource(state) }),
 
   heading: (state, { graph }) => pageHeading("Map", coverage(state, graph, undefined), timeControls(state)),
 

@@ -1,6 +1,7 @@
 // The view of all apps: what needs attention, their combined charts, and a row for each.
 
-import { muteNotices, mutesSource } from "../actions.js";
+import { muteNotices } from "../actions.js";
+import { optionalSource } from "../api.js";
 import { attentionCard, findingsBy, findingsOf } from "../components/attention.js";
 import { redCharts } from "../components/charts.js";
 import { h } from "../components/dom.js";
@@ -19,7 +20,7 @@ import { routeMatchesCard, routeMatchesSource } from "../route-search.js";
 import { attentionSource, rankingSource, seriesSource, usualSource } from "../sources.js";
 import { link, subjectLink } from "../state.js";
 import { rankingCard, rankingCsv } from "../table.js";
-import { emptyRange, metricsOnlySource, withoutRequestsNotices } from "./empty.js";
+import { emptyRange, withoutRequestsNotices } from "./empty.js";
 
 const FINDING_ROWS = 5;
 
@@ -31,9 +32,9 @@ export const overviewView = {
     series: seriesSource(state),
     environments: environmentsSource(state),
     usual: usualSource(state),
-    mutes: mutesSource(),
+    mutes: optionalSource("v1/mutes"),
     incidents: incidentsSource(state),
-    metricsOnly: metricsOnlySource(),
+    metricsOnly: optionalSource("v1/otlp/metrics-only"),
     ...(state.search && !state.wall ? { matches: routeMatchesSource(state) } : {}),
   }),
 

@@ -39,6 +39,7 @@ function noRoutes() {
 function allRoutesCard(state, ranking) {
   const { top } = ranking;
   const count = top.route_count ?? 0;
+  const isByChange = sortingOf(state).by === "p95_change";
   if (!count && !state.min) return noRoutes();
   return card(
     counted(count, "route"),
@@ -46,7 +47,8 @@ function allRoutesCard(state, ranking) {
     incompleteNote(top),
     sortedTable(state, ranking, { subject: "Route", findings: new Map(), rowHref: routeHref, appHref: subjectLink }),
     tableFooter(rowsOf(top), count, [
-      sortingOf(state).by === "p95_change" && !state.min && "Routes with few requests rank lower, because their change may be chance.",
+      isByChange && "A route without earlier requests is compared with its whole app.",
+      isByChange && !state.min && "Routes with few requests rank lower, because their change may be chance.",
       top.count_without_route && `${counted(top.count_without_route, "request")} had no route.`,
       top.overflowed && "Some apps have too many routes, so some count as “(other)”.",
     ]),
