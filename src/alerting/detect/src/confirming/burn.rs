@@ -113,6 +113,10 @@ impl Reader<'_> {
         let rate = if finding.is_slow_burn() { burn.slow_rate() } else { burn.fast_rate() };
         let Some(burn_rate) = rate else { return Some(Ending::Recovered) };
 
+        // A rate is a multiple of what one objective allows, so it cannot be compared with the rates of another.
+        if matches!(finding.criterion, Criterion::Budget { percent, .. } if percent != burn.objective.percent) {
+            finding.peak = None;
+        }
         let reading = Reading { degree: burn_rate, ..finding.reading() };
         finding.criterion = Criterion::Budget { percent: burn.objective.percent, burn_rate };
         finding.show(reading);

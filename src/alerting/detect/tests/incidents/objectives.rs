@@ -1,7 +1,7 @@
 //! Every objective can open an incident, whatever the others do.
 
 use super::{DAY, Fault, HEALTHY, START, Shop};
-use hourmark_detect::{Ending, Objective, ObjectiveTarget, Problem};
+use hourmark_detect::{Ending, IncidentView, Objective, ObjectiveTarget, Problem};
 use hourmark_model::domain::{Label, ResponseTime, Route, Tier};
 use hourmark_model::schedule::Schedule;
 
@@ -69,6 +69,23 @@ fn any_objective_pages_if_all_requests_are_bad_and_recovers() {
         shop.live(START..START + 35, HEALTHY);
         assert_eq!(shop.burns(), [("/pay", true, Some(Ending::Recovered))], "{percent}");
     }
+}
+
+#[test]
+fn a_changed_objective_starts_a_new_peak() {
+    let mut shop = Shop::empty();
+    shop.set_objective("/pay", 99.1);
+    let detail = |shop: &Shop| {
+        let burn = shop.known.incidents.iter().find(|incident| incident.finding.problem == Problem::Burning);
+        IncidentView::from(burn.unwrap()).finding.detail
+    };
+    shop.live(START..START + 8, TOO_SLOW);
+    assert_eq!(detail(&shop), "111 times the bad requests that its objective of 99.1% allows");
+    shop.known.objectives[0].percent = 90.0;
+    shop.live(START + 8..START + 10, TOO_SLOW);
+    assert_eq!(detail(&shop), "10 times the bad requests that its objective of 90% allows");
+    shop.live(START + 10..START + 45, HEALTHY);
+    assert_eq!(detail(&shop), "up to 10 times the bad requests that its objective of 90% allows");
 }
 
 #[test]
