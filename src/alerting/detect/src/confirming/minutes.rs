@@ -10,6 +10,7 @@ use crate::measures::burstiness::Burstiness;
 use crate::measures::statistics::{Tally, highest};
 use crate::measures::symptom::{Symptom, quantile_ms};
 use crate::records::incident::{Criterion, Finding, Group, Numbers, Problem};
+use crate::records::incident_times::IncidentTimes;
 use crate::screening::suspects::{Screen, Suspicion, recent_count};
 use crate::severity::parts::STOPPED_SHARE_MIN;
 use crate::tuning::{
@@ -75,6 +76,7 @@ impl Reader<'_> {
         let scope = Some(Group::Label(label));
         let own = self.history(app, scope.as_ref()).await?;
         let whole = History { is_part: true, ..self.history(app, None).await? };
+        let incidents = IncidentTimes::of_app(self.known, app);
         let app = app.clone();
         let find = move |sketch: &SketchConfig| {
             let rise = rise::find(problem, &own.today, if own.days.is_empty() { &whole } else { &own }, sketch)?;
@@ -82,8 +84,9 @@ impl Reader<'_> {
                 rise.level.symptom.tallies(timeline.within(minutes), sketch).into_iter().sum::<Tally>()
             };
             let during = rise.start..own.now.end();
+            let earlier = tally(&whole.today, incidents.healthy_before(rise.start));
             // A new instance that only replaces an equally slow instance adds no bad requests to its app.
-            let added = tally(&whole.today, during.clone()).excess(tally(&whole.today, before(rise.start)).share());
+            let added = tally(&whole.today, during.clone()).excess(earlier.share());
             let is_added = added >= MOST * tally(&own.today, during).excess(rise.level.usual);
             let is_live = own.today.samples(own.now.last(NEWEST_MINUTES)) > 0.0;
             // Regions and machines differ, so a value without a history of its own gets a higher tolerance.
@@ -118,12 +121,13 @@ impl Reader<'_> {
         Ok(None)
     }
 
-    /// Fills in the current and the usual numbers of an explained finding.
+    /// Fills in the current and the usual numbers of an explained finding. The usual numbers leave out incidents.
     pub async fn describe(&self, mut finding: Finding) -> Result<Finding, Error> {
+        let incidents = IncidentTimes::of_series(self.known, &finding);
         let history = self.history(&finding.app, finding.gauged().as_ref()).await?;
         let describe = move |sketch: &SketchConfig| {
             let earlier = history.today.within(before(finding.start.0));
-            let mut references: Vec<_> = rise::reference_minutes(&history)
+            let mut references: Vec<_> = rise::healthy_minutes(&history, &incidents, finding.start.0)
                 .into_iter()
                 .map(|minutes| (merged(minutes, sketch), minutes.len()))
                 .collect();

@@ -8,18 +8,20 @@
 //! than the current one are ignored. There is no such wait for an app in which half of the requests fail, or for a critical rise.
 
 use crate::confirming::veto::Veto;
-use crate::input::history::{History, Timeline, merged};
+use crate::input::history::{DAY_MINUTES, History, Timeline, merged};
 use crate::measures::burstiness::{lasting_minutes, usual_episode_minutes};
 use crate::measures::statistics::{Tally, change_point, highest, suffixes};
 use crate::measures::symptom::reclassified_share;
 use crate::measures::usual::{FIRST_DAY, Level, OUTAGE, Reference, Standard, levels};
 use crate::records::incident::Problem;
+use crate::records::incident_times::IncidentTimes;
 use crate::tuning::{
     CERTAIN, CURRENT_MINUTES, HITS_MIN, IDLE_MINUTES, LASTING_MINUTES, LIKELY, NOTICEABLE_PART, OUTAGE_MINUTES,
     OUTAGE_SHARE, OVER, PARTIAL_OUTAGE_MINUTES, PATTERN_MINUTES, REFERENCE_SAMPLES_MIN, TOTAL_FAILURE_SHARE,
     WINDOW_MINUTES_MAX,
 };
 use hourmark_model::domain::{Rollup, SketchConfig};
+use std::ops::Range;
 
 /// A share of bad requests that is too high.
 #[derive(Debug, Clone, Copy)]
@@ -36,13 +38,34 @@ pub struct Rise {
 
 /// Returns the periods that show what is usual: the earlier days, and the older half of today's minutes.
 pub fn reference_minutes(history: &History) -> Vec<&[Rollup]> {
-    let periods = history.days.iter().map(|day| day.minutes.as_slice()).chain(older_half(history));
+    let periods = reference_periods(history).map(|(timeline, minutes)| timeline.within(minutes));
     periods.filter(|minutes| is_reference(minutes)).collect()
 }
 
-fn older_half(history: &History) -> Option<&[Rollup]> {
+/// Returns those of the [`reference_minutes`] that had none of these incidents. If all had one, returns the newest period between the
+/// incidents that ends before the minute `start`.
+pub fn healthy_minutes<'a>(history: &'a History, incidents: &IncidentTimes, start: u32) -> Vec<&'a [Rollup]> {
+    let healthy = reference_periods(history).filter(|(timeline, minutes)| {
+        let shift = timeline.days_ago * DAY_MINUTES;
+        !incidents.overlap(&(minutes.start - shift..minutes.end - shift))
+    });
+    let periods = healthy.map(|(timeline, minutes)| timeline.within(minutes));
+    let mut references = Vec::from_iter(periods.filter(|minutes| is_reference(minutes)));
+    if references.is_empty() {
+        let mut gaps = incidents.gaps_before(start - 1).into_iter().map(|gap| history.today.within(gap));
+        references.extend(gaps.find(|minutes| is_reference(minutes)));
+    }
+    references
+}
+
+fn reference_periods(history: &History) -> impl Iterator<Item = (&Timeline, Range<u32>)> {
+    let days = history.days.iter().map(|day| (day, day.start..day.end()));
+    days.chain(older_half(history).map(|minutes| (&history.today, minutes)))
+}
+
+fn older_half(history: &History) -> Option<Range<u32>> {
     let first = history.today.active().next()?;
-    Some(history.today.within(first..first.midpoint(history.now.ago(LASTING_MINUTES))))
+    Some(first..first.midpoint(history.now.ago(LASTING_MINUTES)))
 }
 
 fn is_reference(minutes: &[Rollup]) -> bool {
@@ -86,7 +109,7 @@ pub fn find_failures(history: &History, sketch: &SketchConfig) -> Option<Rise> {
 
 /// Finds failures that most earlier days had too, so that they look usual. Only today's earlier minutes show their rise.
 fn find_daily_failures(history: &History, sketch: &SketchConfig) -> Option<Rise> {
-    let of_today = older_half(history).filter(|minutes| is_reference(minutes))?;
+    let of_today = Some(history.today.within(older_half(history)?)).filter(|minutes| is_reference(minutes))?;
     let level = levels_of(Problem::Failing, &[of_today], history, sketch).pop()?;
     let rise = above(level, &history.today, history, |window| has_lasted(window, LASTING_MINUTES), sketch)?;
     is_pattern(&rise, history, sketch).then_some(Rise { is_daily: true, ..rise })

@@ -1,6 +1,5 @@
 //! Reads the routes, labels and deploys of a finding's app, and chooses the cause.
 
-use crate::confirming::traffic::before;
 use crate::explaining::cause::{Breakdown, Effect, Speeds};
 use crate::input::history::{DAY_MINUTES, WEEK_DAYS, hour_of};
 use crate::input::reader::{Reader, select};
@@ -8,6 +7,7 @@ use crate::input::source::{Error, Selection};
 use crate::measures::statistics::highest;
 use crate::measures::symptom::Symptom;
 use crate::records::incident::{Contrast, Criterion, Deploy, Finding, Group};
+use crate::records::incident_times::IncidentTimes;
 use crate::tuning::{
     BLAMED_MINUTES, CONTRAST_MIN, CURRENT_MINUTES, LATER_MINUTES, LIKELY, MENTIONED_MINUTES, VERSION_BONUS,
 };
@@ -71,10 +71,12 @@ impl Reader<'_> {
         Ok((share > CONTRAST_MIN * others_share).then_some(Contrast { share, others_share }))
     }
 
-    /// Returns a period from before a problem. The problem may have begun within the minute before its start, so that minute is left out.
-    /// If the start is unknown, the period is the current hour of yesterday.
+    /// Returns a period from before a problem. If the start is unknown, the period is the current hour of yesterday.
     pub fn healthy_period(&self, finding: &Finding) -> Range<u32> {
-        if finding.began_earlier { hour_of(self.now.ago(DAY_MINUTES)) } else { before(finding.start.0 - 1) }
+        if finding.began_earlier {
+            return hour_of(self.now.ago(DAY_MINUTES));
+        }
+        IncidentTimes::of_app(self.known, &finding.app).healthy_before(finding.start.0)
     }
 
     /// Returns what has changed, and the periods before and during the problem.

@@ -3,6 +3,7 @@
 pub(crate) mod acknowledgement;
 pub(crate) mod change;
 pub(crate) mod incident;
+pub(crate) mod incident_times;
 pub(crate) mod known;
 pub(crate) mod load;
 pub(crate) mod notice;

@@ -1,10 +1,12 @@
 //! The call graph with its numbers. An app's numbers are read when a walk first reaches the app.
 
-use super::shift::Shift;
+use super::shift::{Harm, Shift};
 use crate::input::reader::{Reader, select};
 use crate::input::source::{Error, Selection};
 use crate::measures::recount;
 use crate::records::incident::Group;
+use crate::records::incident_times::IncidentTimes;
+use crate::records::origin::Sign;
 use crate::tuning::NEWEST_MINUTES;
 use hourmark_analysis::place::environment_in_name;
 use hourmark_analysis::topology::{Edge, Topology};
@@ -93,6 +95,34 @@ impl<'a> Graph<'a> {
     ) -> Result<BTreeMap<Route, Shift>, Error> {
         let calls = periods.select(&app.calls(), Some(&Group::Route(target.clone())));
         self.groups(Selection { labels: LabelFilter::Each(LabelName::operation()), ..calls }, periods).await
+    }
+
+    /// Returns what the `calls` of an app to a target show, or those of one operation. The usual value is from outside all incidents that
+    /// involve the target, and is unknown if the last hours have no such time.
+    pub async fn sign(
+        &self,
+        (app, target, operation): (&AppId, &Route, Option<&Route>),
+        calls: &Shift,
+        harm: Harm,
+        periods: Periods,
+    ) -> Result<Option<Sign>, Error> {
+        let sketch = self.reader.sketch();
+        let incidents = IncidentTimes::of_calls(self.reader.known, app, Some(target));
+        if !incidents.overlap(&(periods.before.0..periods.before.1)) {
+            return Ok(calls.sign(harm, sketch));
+        }
+        let mut usual = Shift { during: calls.during.clone(), ..Shift::default() };
+        if let Some(gap) = incidents.gaps_before(periods.before.1).into_iter().next() {
+            let whole = select(&app.calls(), Some(&Group::Route(target.clone())), &[gap]);
+            let labels = operation.map_or(LabelFilter::Merged, |_| LabelFilter::Each(LabelName::operation()));
+            let all = match self.reader.series(Selection { labels, ..whole }).await {
+                Err(Error::NoMinutes(_)) => Vec::new(),
+                all => all?,
+            };
+            let own = all.iter().find(|series| series.route.as_ref() == operation);
+            usual.before = own.and_then(|series| series.of(0)).cloned().unwrap_or_default();
+        }
+        Ok(usual.sign(harm, sketch))
     }
 
     /// Returns the label `environment` of most of an app's requests, or else the environment in its name.

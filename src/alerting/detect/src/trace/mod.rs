@@ -14,7 +14,6 @@ mod shift;
 mod targets;
 mod walk;
 
-use crate::confirming::traffic::before;
 use crate::input::history::{DAY_MINUTES, hour_of};
 use crate::input::reader::Reader;
 use crate::input::source::Error;
@@ -227,13 +226,9 @@ impl Reader<'_> {
 
     fn periods(&self, finding: &Finding) -> Periods {
         let Finding { start, began_earlier, .. } = *finding;
-        // The problem may have begun within the minute before its start, or late in its first minute.
-        let mut usual = if began_earlier { hour_of(start.0 - DAY_MINUTES) } else { before(start.0 - 1) };
-        let recovery = self.known.last_recovery(&finding.app);
-        if recovery + LASTING_MINUTES <= usual.end {
-            usual.start = usual.start.max(recovery);
-        }
+        let usual = if began_earlier { hour_of(start.0 - DAY_MINUTES) } else { self.healthy_period(finding) };
         let is_of_traffic = matches!(finding.criterion, Criterion::Traffic { .. });
+        // The problem may have begun late in its first minute.
         let skips_first = !is_of_traffic && self.now.since(start.0 + 1) >= TRACED_MINUTES_MIN;
         let first = (start.0 + u32::from(skips_first)).max(self.now.ago(CURRENT_MINUTES));
         let end = if is_of_traffic { self.now.settled() } else { self.now.end() };

@@ -127,6 +127,10 @@ impl<'a> Graph<'a> {
         let explains = name.as_str() != Route::OTHER
             && worst.added(harm, sketch) >= MOST * node.calls[target].added(harm, sketch)
             && Shift::bad_share(others, harm, sketch).is_none_or(|share| share <= MAJORITY);
-        Ok(worst.sign(harm, sketch).filter(|_| explains).map(|sign| Operation { name: name.clone(), sign }))
+        if !explains {
+            return Ok(None);
+        }
+        let sign = self.sign((&node.app, target, Some(name)), worst, harm, periods).await?;
+        Ok(sign.map(|sign| Operation { name: name.clone(), sign }))
     }
 }

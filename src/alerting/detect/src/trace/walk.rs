@@ -102,15 +102,15 @@ impl<'g, 'a> Walk<'g, 'a> {
                 let operation = self.graph.explaining_operation(&caller, target, harm, self.periods).await?;
                 let witnesses = self.graph.witnesses(&caller.app, target, self.periods).await?;
                 self.blamed = Some(BlamedTarget { name: target.clone(), operation, witnesses });
-                self.sign = calls.sign(harm, self.sketch);
+                self.sign = self.graph.sign((&caller.app, target, None), calls, harm, self.periods).await?;
             }
             return Ok(None);
         };
-        self.sign = calls.sign(harm, self.sketch);
         if self.followed.iter().any(|(app, _)| *app == callee.app) {
             self.leave_cycle(&callee.app, harm);
             return Ok(Some(self.here.requests.clone()));
         }
+        self.sign = self.graph.sign((&caller.app, target, None), calls, harm, self.periods).await?;
         self.enter(callee);
         Ok(Some(calls.clone()))
     }

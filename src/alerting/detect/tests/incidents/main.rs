@@ -11,6 +11,7 @@ mod messages;
 mod notices;
 mod objectives;
 mod origins;
+mod repeated;
 mod shared;
 mod system;
 mod upgrade;
