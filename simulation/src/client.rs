@@ -246,6 +246,7 @@ impl Client {
             200 => read(&answer.body).map(Some).map_err(NoAnswer::Wrong),
             404 => Ok(None),
             503 => Err(NoAnswer::Unavailable),
+            400 if answer.body.to_string().contains("once all nodes are upgraded") => Err(NoAnswer::Unavailable),
             500 if self.is_about_disk(host, answer) => Err(NoAnswer::Unanswered),
             status => Err(NoAnswer::Wrong(format!("{status} {}", answer.body))),
         }

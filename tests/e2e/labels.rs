@@ -109,7 +109,7 @@ fn check_field(node: &Node, parameters: &str, step_minutes: i64, events: &[&Even
     assert_eq!(found(&top[rows], key), groups, "{path}");
     assert_eq!(numbers(&top["total"]), total(events.iter().copied()), "{path}");
     assert_eq!(top[rest], total(events.iter().copied().filter(|event| event.field(name).is_none()))[0], "{path}");
-    assert_eq!(top["overflowed"], false, "{path}");
+    assert_eq!((&top["overflowed"], top.get("coverage")), (&json!(false), None), "{path}");
     for (value, totals) in groups {
         let (events, parameters) = select(events, parameters, name, &value);
         assert_eq!(numbers(&node.query(&format!("/v1/summary?{parameters}"))), totals, "{parameters}");
@@ -141,12 +141,16 @@ fn check(node: &Node, hours: &Range<i64>, events: &[Event], consistency: &str) {
         for (name, _) in FIELDS {
             check_field(node, &parameters, step_minutes, &events, name);
         }
-        for ((name, values), other) in [(FIELDS[0], "version"), (FIELDS[1], "route")] {
+        let pairs = [(0, "version"), (1, "route"), (1, "tier"), (2, "tier"), (3, "version")];
+        for ((name, values), other) in pairs.map(|(field, other)| (FIELDS[field], other)) {
             for value in values {
                 let (events, parameters) = select(&events, &parameters, name, value);
                 check_field(node, &parameters, step_minutes, &events, other);
             }
         }
+        let (events, parameters) = select(&events, &parameters, "version", "1.5");
+        let (events, parameters) = select(&events, &parameters, "tier", "é,b");
+        check_field(node, &parameters, step_minutes, &events, "instance");
     }
 }
 
@@ -163,16 +167,23 @@ fn check_commands(node: &Node, events: &[&Event]) {
     let rows: Value = export.lines().map(|line| line.parse::<Value>().unwrap()).collect();
     assert_eq!(found(&rows, "value"), tiers);
     let gold = tiers["=gold"][0];
+    let gold_of_version = expected(&select(events, "", "version", "1.5").0, |event| event.field("tier"))["=gold"][0];
     for (line, code, part) in [
         ("export --group-by tier", 0, ",tier,'=gold".to_owned()),
         ("labels shop tier -o csv", 0, format!("value,count\n'=gold,{gold}\n")),
         ("top --app shop --last 1d --group-by tier -o csv", 0, format!("\nshop,tier,'=gold,{gold},")),
         ("top --last 1d --group-by tier -o csv", 0, format!("\nshop,tier,'=gold,{gold},")),
-        ("top --group-by tier --label region:eu", 2, "| hourmark report --group-by NAME".to_owned()),
+        ("top --group-by route --label region:eu", 2, "routes are stored only together".to_owned()),
+        (
+            "top --last 1d --group-by tier --label version:1.5 -o csv",
+            0,
+            format!("\nshop,tier,'=gold,{gold_of_version},"),
+        ),
         ("top --last 1d --label tier==gold -o csv", 0, format!("\nshop,{gold},")),
         ("query shop --step total --label version:9", 3, "and label \"version:9\"".to_owned()),
         ("query shop --label version:9", 3, "(label version:9)".to_owned()),
-        ("query shop --label version:1.5 --label tier:a", 2, "--label: this combination is not stored".to_owned()),
+        ("query shop --step total --label version:1.5 --label tier==gold -o csv", 0, format!(",{gold_of_version},")),
+        ("query shop --label tier:b --label tier:a", 2, "--label: an event has only one value".to_owned()),
     ] {
         let text = run(node, line, code);
         assert!(text.contains(&part), "{line}: {text}");

@@ -52,7 +52,7 @@ pub use healthy_unannounced::healthy_unannounced;
 pub use keeps_serving::{exited_with_healthy_partition, keeps_serving};
 pub use kept_informed::{pager_informed, webhook_informed};
 pub use kept_out::kept_out;
-pub use labels_add_up::{LabelRankings, labels_add_up};
+pub use labels_add_up::{COMBINED_INSTANCE, LabelRankings, labels_add_up};
 pub use losses_add_up::{Sent, losses_add_up};
 pub use majority_serves::{SETTLED_WITHIN, leaders_stay, majority_serves};
 pub use minutes_add_up::{Minutes, first_hour_with_minutes, minutes_add_up};

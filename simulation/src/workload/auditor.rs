@@ -7,8 +7,8 @@ use super::actor::{Actor, may_try_again};
 use super::values::AHEAD_MS;
 use crate::client::NoAnswer;
 use crate::invariants::{
-    LabelRankings, Minutes, Violation, first_hour_with_minutes, labels_add_up, minutes_add_up, outcomes_add_up,
-    routes_add_up,
+    COMBINED_INSTANCE, LabelRankings, Minutes, Violation, first_hour_with_minutes, labels_add_up, minutes_add_up,
+    outcomes_add_up, routes_add_up,
 };
 use crate::oracle::{AppCells, Bounds, Cells, ERASED_PREFIX, ROUTES, SHARED_PREFIX, VERSIONS, has_labels, hour_of};
 use crate::schedule::MONTH_MS;
@@ -128,11 +128,15 @@ async fn query_labels(actor: &Actor, host: &str, app: &str, number: u64) -> Resu
     let client = &actor.client;
     let version = VERSIONS[number as usize % VERSIONS.len()];
     let by_route = format!("group_by=route&label=version:{version}");
+    let by_instance = format!("group_by=instance&label=version:{version}");
+    let by_version = format!("group_by=version&label=instance:{COMBINED_INSTANCE}&label=region:{COMBINED_INSTANCE}");
     Ok(LabelRankings {
         versions: client.ranking(host, app, "group_by=version").await?,
         instances: client.ranking(host, app, "group_by=instance").await?,
         regions: client.ranking(host, app, "group_by=region").await?,
         routes: (version, client.ranking(host, app, &by_route).await?),
+        instances_of_version: client.ranking(host, app, &by_instance).await?,
+        versions_of_instance: client.ranking(host, app, &by_version).await?,
     })
 }
 

@@ -57,7 +57,7 @@ async fn find(finding: &Finding, read: &ReadExemplars, links: &[String], now: Ev
             kind,
             period: period.clone(),
             route: finding.route.clone(),
-            label: None,
+            labels: Vec::new(),
             limit: CANDIDATES_MAX,
         };
         if let Some(best) = read(selection).await.iter().min_by_key(|found| preference(found.get(), kind, status)) {

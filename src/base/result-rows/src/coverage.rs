@@ -1,5 +1,6 @@
 //! Which requests a result lacks, or knows too little about.
 
+use crate::apart::{self, LabelApart};
 use crate::numbers::Numbers;
 use hourmark_model::domain::Rollup;
 use serde::{Deserialize, Serialize};
@@ -27,6 +28,9 @@ pub struct Coverage {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub read_until: Option<String>,
+    /// If the query combines labels, those that are not stored together with the others in some hours. The result leaves these hours out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub labels_apart: Vec<LabelApart>,
 }
 
 /// Counts the requests without an outcome in the rows of a result.
@@ -86,8 +90,15 @@ impl Coverage {
 
     /// Returns it as the value of a header. That has no names of apps, which could exceed what a proxy accepts.
     pub fn to_header(&self) -> String {
-        let short = Coverage { lost_by_app: BTreeMap::new(), ..self.clone() };
-        serde_json::to_string(&short).expect("strings and numbers always serialize")
+        let labels_apart = self.labels_apart.iter().map(LabelApart::shortened).collect();
+        let short = Coverage { lost_by_app: BTreeMap::new(), labels_apart, ..self.clone() };
+        let json = serde_json::to_string(&short).expect("strings and numbers always serialize");
+        // A header is ASCII, and the name of a label need not be.
+        let escaped = |unit: u16| match u8::try_from(unit) {
+            Ok(byte) if byte.is_ascii() => char::from(byte).to_string(),
+            _ => format!("\\u{unit:04x}"),
+        };
+        json.encode_utf16().map(escaped).collect()
     }
 
     /// Says which apps have lost requests, unless the result is about one app. `quote` makes a name safe for the reader.
@@ -125,6 +136,7 @@ impl Coverage {
         if let Some(until) = &self.read_until {
             sentences.push(format!("A source has read the requests{range} only until {until}."));
         }
+        sentences.extend(apart::sentences(&self.labels_apart, range));
         sentences
     }
 }

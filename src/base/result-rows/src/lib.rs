@@ -7,6 +7,7 @@
 //! A statistic is a field of [`Numbers`] or [`Measured`], and a [`Cell`] in the same file. What a result says about itself is a
 //! field of [`Caveats`].
 
+mod apart;
 mod caveats;
 mod cell;
 mod columnar;
@@ -23,6 +24,7 @@ mod table;
 mod times;
 mod verdict;
 
+pub use apart::LabelApart;
 pub use caveats::{Caveats, Note, Notes, Topic, Wording, write_some};
 pub use cell::{Cell, Row, Value, with_reference};
 pub use columnar::GROUP_ROWS;

@@ -22,6 +22,8 @@ pub struct Missing {
     pub cut_good: u64,
     /// The same for the requests that may be bad.
     pub cut_bad: u64,
+    /// Whether a combination of labels leaves hours out. They may have any number of its requests.
+    pub has_labels_apart: bool,
 }
 
 /// What could overturn a verdict.
@@ -40,6 +42,8 @@ pub enum UndecidedReason {
     MixedEnvironments,
     /// Service hours begin or end within a stored hour.
     CutHours,
+    /// The combination of labels is not stored for some hours.
+    LabelsApart,
 }
 
 /// The best or the worst that a result can stand for.
@@ -77,7 +81,7 @@ impl Missing {
 
 impl Case {
     /// All that is unknown has turned out well.
-    pub const BEST: Case = Case { is_worst: false, last_reason: UndecidedReason::CutHours };
+    pub const BEST: Case = Case { is_worst: false, last_reason: UndecidedReason::LabelsApart };
     /// All that is unknown has turned out badly.
     pub const WORST: Case = Case { is_worst: true, ..Case::BEST };
 
@@ -103,6 +107,7 @@ impl Case {
             (UndecidedReason::LaggingSource, missing.unread),
             (UndecidedReason::MixedEnvironments, if self.is_worst { missing.mixed_bad } else { missing.mixed_good }),
             (UndecidedReason::CutHours, if self.is_worst { missing.cut_bad } else { missing.cut_good }),
+            (UndecidedReason::LabelsApart, if missing.has_labels_apart { u32::MAX.into() } else { 0 }),
         ];
         let allowed = by_reason.into_iter().filter(|(reason, _)| self.allows_for(*reason));
         allowed.fold(0, |sum, (_, requests)| sum.saturating_add(requests))
@@ -110,13 +115,14 @@ impl Case {
 }
 
 impl UndecidedReason {
-    const ALL: [UndecidedReason; 6] = [
+    const ALL: [UndecidedReason; 7] = [
         UndecidedReason::Bounds,
         UndecidedReason::UnknownOutcomes,
         UndecidedReason::LostRequests,
         UndecidedReason::LaggingSource,
         UndecidedReason::MixedEnvironments,
         UndecidedReason::CutHours,
+        UndecidedReason::LabelsApart,
     ];
 
     /// Returns its name in JSON.
@@ -128,6 +134,7 @@ impl UndecidedReason {
             UndecidedReason::LaggingSource => "lagging_source",
             UndecidedReason::MixedEnvironments => "mixed_environments",
             UndecidedReason::CutHours => "cut_hours",
+            UndecidedReason::LabelsApart => "labels_apart",
         }
     }
 
@@ -140,6 +147,7 @@ impl UndecidedReason {
             UndecidedReason::LaggingSource => "lagging source",
             UndecidedReason::MixedEnvironments => "mixed with staging",
             UndecidedReason::CutHours => "rounded service hours",
+            UndecidedReason::LabelsApart => "hours without this combination",
         }
     }
 }

@@ -24,8 +24,8 @@ pub struct ExemplarSelection {
     pub period: Range<Minute>,
     /// Their route, unless any will do.
     pub route: Option<Route>,
-    /// A label that they must have.
-    pub label: Option<Label>,
+    /// The labels that they must have. In a message, none or one has the layout of the optional label that 0.8.0 reads.
+    pub labels: Vec<Label>,
     /// How many at most.
     pub limit: usize,
 }
@@ -60,7 +60,7 @@ impl ExemplarSelection {
 
     fn matches(&self, exemplar: &Exemplar<'_>) -> bool {
         let has = |label: &Label| exemplar.each_label().any(|pair| pair == (label.name.as_str(), label.value.as_str()));
-        self.period.contains(&Minute::at(exemplar.time)) && self.label.as_ref().is_none_or(has)
+        self.period.contains(&Minute::at(exemplar.time)) && self.labels.iter().all(has)
     }
 
     /// Sorts exemplars, and returns whether some exceeded the limit. Patterns of messages take turns, so that a common one hides no other.

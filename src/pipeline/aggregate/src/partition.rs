@@ -5,11 +5,9 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use cluster_base::{Committed, Offset, PartitionId, ReaderPosition, Term};
-use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Selection, Window};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Selection, Window};
 use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimits};
-use hourmark_model::segment::WindowSet;
-use hourmark_scan::FilledHours;
-use std::collections::BTreeMap;
+use hourmark_scan::{DayLabels, FilledHours};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -92,8 +90,13 @@ pub trait Partition: Send + Sync + 'static {
     }
 
     /// Like [`Partition::stored_routes`] for labels, each with its hours.
-    fn stored_labels(&self, _app: &AppId, _day: Hour) -> io::Result<BTreeMap<Label, WindowSet>> {
-        Ok(BTreeMap::new())
+    fn stored_labels(&self, _app: &AppId, _day: Hour) -> io::Result<DayLabels> {
+        Ok(DayLabels::new())
+    }
+
+    /// Returns whether all nodes can read the series of sets of labels.
+    fn reads_label_sets(&self) -> bool {
+        true
     }
 
     /// Which hours of the app have a stored rollup, in a span that contains `hour` and the next such hour, or all later ones. May read the

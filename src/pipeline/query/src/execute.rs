@@ -111,6 +111,11 @@ impl Query {
         lock(&self.marks).lacks_quarantined
     }
 
+    /// Returns how many hours the combinations of labels in this request have left out so far.
+    pub fn apart_hour_count(&self) -> usize {
+        lock(&self.marks).apart.hours().count()
+    }
+
     pub(crate) fn marks(&self) -> Marks {
         lock(&self.marks).clone()
     }

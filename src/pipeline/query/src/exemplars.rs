@@ -125,6 +125,7 @@ impl Query {
         consistency: &'a Consistency,
     ) -> BoxFuture<'a, Result<(ExemplarList, Option<AsOf>), Error>> {
         Box::pin(async move {
+            self.check_can_combine(selection.labels.len())?;
             let source = self.source(&selection.app, consistency).await?;
             self.admit(consistency, source.deadline).await?;
             if source.is_local {

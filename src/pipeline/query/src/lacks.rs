@@ -1,8 +1,9 @@
-//! Finds what a result lacks: lost requests, and time that a source has not read yet.
+//! Finds what a result lacks: lost requests, time that a source has not read yet, and hours without its combination of labels.
 //!
 //! Each read of a partition names the apps that may have losses, so a complete result costs no further read. A loss has no route and no
 //! label, so it counts against every part of its app.
 
+use crate::apart::LabelsApart;
 use crate::buckets::periods_of;
 use crate::error::Error;
 use crate::execute::Query;
@@ -38,6 +39,7 @@ pub struct Lacks {
     now: Minute,
     /// Whether the query names a single app.
     is_of_one_app: bool,
+    apart: LabelsApart,
     /// What the parameter `slo` leaves out.
     pub(crate) staging: Staging,
 }
@@ -73,6 +75,8 @@ impl Query {
         Box::pin(async move {
             let is_of_one_app = matches!(apps, [apps] if !apps.is_prefix);
             let mut lacks = Lacks { now: Minute::at(self.conditions().now()), is_of_one_app, ..Lacks::default() };
+            lacks.apart = LabelsApart::new(&self.marks().apart, apps, periods);
+            lacks.apart.apps().for_each(|app| drop(lacks.apps.insert(app.clone(), AppLacks::default())));
             let lossy = self.marked_lossy(apps);
             if !lossy.is_empty() && !periods.0.is_empty() {
                 self.read_losses(lossy, periods, times, consistency, &mut lacks).await?;
@@ -128,7 +132,7 @@ impl Query {
         match self.add_losses(Scan { times: times.clone(), ..scan.clone() }, PLACED_MAX, consistency, lacks).await {
             // The requests can have finer windows than the losses, because an hour without requests needs none.
             Err(Error::Undivided(_)) => {
-                lacks.apps.clear();
+                lacks.apps.values_mut().for_each(|app| app.lost.clear());
                 let hours = periods.hours();
                 let whole = Spans(vec![Minute::of(hours.start)..Minute::of(hours.end)]);
                 self.add_losses(Scan { periods: whole, ..scan }, 0, consistency, lacks).await
@@ -190,7 +194,7 @@ impl Query {
 }
 
 impl Lacks {
-    /// Returns the apps that have lost requests or that a source reads, by name.
+    /// Returns the apps that have lost requests or a label apart, or that a source reads, by name.
     pub fn apps(&self) -> impl Iterator<Item = &AppId> {
         self.apps.keys()
     }
@@ -208,7 +212,8 @@ impl Lacks {
             let read = self.minutes(within, Minute(0)..until).max(1);
             counted.saturating_mul(self.minutes(within, until..due)).div_ceil(read)
         });
-        Missing { lost: self.lost(within), unread, ..Missing::default() }
+        let has_labels_apart = !self.apart.within(within.app, within.place).is_empty();
+        Missing { lost: self.lost(within), unread, has_labels_apart, ..Missing::default() }
     }
 
     /// Returns the time before which sources have read all requests; `None` if they have read all of the selected time.
@@ -227,6 +232,7 @@ impl Lacks {
         let mut coverage = coverage.into();
         self.losses(within).for_each(|(reason, requests)| coverage.add_lost(reason, requests));
         coverage.read_until = self.read_until(within).map(|until| until.to_string());
+        coverage.labels_apart = self.apart.within(within.app, within.place);
         if coverage.lost > 0 && within.app.is_none() && !self.is_of_one_app {
             let of_each = self.apps().map(|app| (Reverse(self.lost(Within { app: Some(app), ..within })), app));
             let mut lossy = Vec::from_iter(of_each.filter(|(Reverse(lost), _)| *lost > 0));

@@ -85,6 +85,10 @@ impl Query {
                 self.note(Marks { lossy_apps, ..Marks::default() });
                 self.decode(&inner)
             }
+            Ok(LeaderResponse::LeavesOut(apart, inner)) => {
+                self.note(Marks { apart, ..Marks::default() });
+                self.decode(&inner)
+            }
             response => Ok(response),
         }
     }
@@ -102,7 +106,9 @@ pub(crate) fn mismatch(response: &LeaderResponse) -> Error {
         LeaderResponse::Forgotten(_) => "expired minutes",
         LeaderResponse::RetiredScan(_) | LeaderResponse::Series(_) => "a scan",
         LeaderResponse::Numbers(_) => "statistics",
-        LeaderResponse::LacksQuarantined(_) | LeaderResponse::LacksRequests(..) => "another response",
+        LeaderResponse::LacksQuarantined(_) | LeaderResponse::LacksRequests(..) | LeaderResponse::LeavesOut(..) => {
+            "another response"
+        }
     };
     Error::Failed(format!("the leader's response does not match the query: it contains {kind}"))
 }

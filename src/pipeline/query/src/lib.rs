@@ -47,6 +47,7 @@
 #[cfg(test)]
 extern crate self as hourmark_query;
 
+mod apart;
 mod apps;
 mod buckets;
 pub mod cache;

@@ -1,7 +1,7 @@
 //! Keeps staging out of the state that the parameter `slo` gives, as it stays out of the budget of an objective.
 //!
-//! A row of whole apps loses exactly their staging. A route or a label is not stored by environment, so any of its requests may be those of
-//! staging, and its state is undecided if that matters.
+//! A row of whole apps loses exactly their staging. Any requests of a route or a label may be those of staging, so its state is
+//! undecided if that matters.
 
 use crate::error::Error;
 use crate::execute::Query;
@@ -44,7 +44,7 @@ impl Query {
         consistency: &Consistency,
     ) -> Result<Staging, Error> {
         let environment = LabelName::environment();
-        if scan.periods.0.is_empty() || matches!(&scan.labels, LabelFilter::One(label) if label.name == environment) {
+        if scan.periods.0.is_empty() || scan.labels.selected().iter().any(|label| label.name == environment) {
             return Ok(Staging::default());
         }
         let labels = LabelFilter::Each(environment);
@@ -58,7 +58,7 @@ impl Query {
             is_of_parts: scan.routes != RouteFilter::Merged
                 || scan.labels != LabelFilter::Merged
                 || scan.outcome.is_some(),
-            is_by_environment: scan.labels == covering.labels,
+            is_by_environment: scan.labels.group() == covering.labels.group(),
         };
         let apps = named(staging.rows.keys().filter_map(|(app, _)| app.as_ref()));
         if apps.is_empty() {

@@ -5,13 +5,11 @@ use bytes::Bytes;
 use cluster::{AppendError, Cluster, Committed, Offset, ReaderPosition, Replica, Term};
 use hourmark_aggregate::ProposeError;
 use hourmark_cluster_settings::CurrentSettings;
-use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Selection, Window};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Selection, Window};
 use hourmark_model::format::{Checkpoint, CheckpointResult, Consumed, MinuteLimits};
-use hourmark_model::segment::WindowSet;
 use hourmark_query::Conditions as _;
-use hourmark_scan::FilledHours;
+use hourmark_scan::{DayLabels, FilledHours};
 use hourmark_store::PartitionState;
-use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -107,8 +105,12 @@ impl hourmark_aggregate::Partition for HeldPartition {
         Ok(self.state.reader().routes(app, day)?)
     }
 
-    fn stored_labels(&self, app: &AppId, day: Hour) -> io::Result<BTreeMap<Label, WindowSet>> {
+    fn stored_labels(&self, app: &AppId, day: Hour) -> io::Result<DayLabels> {
         Ok(self.state.reader().stored_labels(app, day)?)
+    }
+
+    fn reads_label_sets(&self) -> bool {
+        self.cluster.feature_level() >= hourmark_model::features::FEATURE_LEVEL
     }
 
     fn stored_hours_near(&self, app: &AppId, hour: Hour) -> io::Result<FilledHours> {

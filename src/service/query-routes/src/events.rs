@@ -15,7 +15,7 @@ use hourmark_query::Query;
 use hourmark_query::error::Error;
 use hourmark_query::events::{Cursor, Filter, Lines, PageError, PageRequest, RetainedEvents, Start};
 use hourmark_query::request::time_range::TimeRange;
-use hourmark_query::request::{parse_label, parse_outcome, parse_route};
+use hourmark_query::request::{parse_labels, parse_outcome, parse_route};
 use hourmark_scan::{EventGap, EventStart};
 use hourmark_server::access::Caller;
 use hourmark_server::api::{
@@ -163,7 +163,7 @@ fn parse(parameters: &QueryString, caller: &Caller, now: EventTime) -> Result<(P
     let filter = Filter {
         apps: apps(caller, given.owned(&APP_ID), given.owned(&PREFIX), None)?,
         routes: route.into_iter().flat_map(|route| [route.without_ids(), Some(route)]).flatten().collect(),
-        labels: given.all(&LABEL).map(parse_label).collect::<Result<_, _>>()?,
+        labels: parse_labels(given.all(&LABEL))?,
         outcome: parse_outcome(given.get(&OUTCOME))?,
         duration_min: ResponseTime(duration("min_duration", given.owned(&MIN_DURATION))?.as_nanos() as u64),
     };

@@ -8,7 +8,7 @@ use super::replies::{NOT_MODIFIED, TIMED_OUT, cacheable};
 use super::respond::{Exchange, to_problem};
 use axum::response::Response;
 use hourmark_auth::Permission;
-use hourmark_model::domain::{ExemplarKind, Resolution, Route};
+use hourmark_model::domain::{EVENT_LABELS_MAX, ExemplarKind, Resolution, Route};
 use hourmark_query::Query;
 use hourmark_query::exemplars::{ExemplarView, ExemplarsResponse};
 use hourmark_query::request;
@@ -27,9 +27,10 @@ const KIND: Parameter =
 const ROUTE: Parameter = Parameter::text("route", "List only the requests of this route.");
 const LABEL: Parameter = Parameter::text(
     "label",
-    "List only the requests with this label, as `NAME:VALUE`. Exemplars are not selected by label, so there may be \
-     none.",
-);
+    "List only the requests with this label, as `NAME:VALUE`. It can be repeated. Exemplars are not selected by \
+     label, so there may be none.",
+)
+.repeatable(EVENT_LABELS_MAX);
 const LIMIT: Parameter = Parameter::int32("limit", "The maximum number of requests to return.")
     .between(1, LIMIT_MAX)
     .by_default(LIMIT_DEFAULT);
@@ -93,7 +94,7 @@ async fn exemplars(query: Query, Incoming { caller, parameters, headers, .. }: I
             },
             period: range.or_last(Duration::from_hours(24)).or_until_now().period(Resolution::Minute),
             route: given.get(&ROUTE).map(request::parse_route).transpose()?,
-            label: given.get(&LABEL).map(request::parse_label).transpose()?,
+            labels: request::parse_labels(given.all(&LABEL))?,
             limit: given.count(&LIMIT)?,
         };
         let consistency = consistency(&query, &given)?;

@@ -52,8 +52,7 @@ use hourmark_server::api::{
 use hourmark_server::http::Problem;
 use parameters::{
     AFTER, APDEX, BELOW, COMPARE, CONSISTENCY, DATE, DAYS, FROM, HISTOGRAM, HOUR, HOURS, IF_NONE_MATCH, LABEL, LAST,
-    OUTCOME, PREFIX, QUANTILES, ROUTE, SLO, TO, TZ, consistency, event_filter, measures, read_breakdown, schedule,
-    time_range,
+    OUTCOME, PREFIX, QUANTILES, ROUTE, SLO, TO, TZ, consistency, event_filter, measures, schedule, time_range,
 };
 use replies::{NOT_MODIFIED, TIMED_OUT, cacheable};
 use respond::{Exchange, NotFound, Searched, app_error_response, respond_with_hour, to_problem};
@@ -330,7 +329,7 @@ async fn hours(query: Query, Incoming { caller, path, parameters, headers, .. }:
 async fn summary(query: Query, Incoming { caller, path, parameters, headers, .. }: Incoming) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let given = read_breakdown(&parameters)?;
+        let given = parameters.read()?;
         let app = app(&caller, path.find(&APP_IN_PATH)?, given.owned(&APP_IN_PATH))?;
         let range = time_range(&query, &given)?;
         let (before, range) = range.with_selected(&schedule(&given))?.with_earlier(given.get(&COMPARE))?;

@@ -2,12 +2,13 @@
 
 #![allow(missing_docs, reason = "each parameter has its description")]
 
+use hourmark_model::domain::EVENT_LABELS_MAX;
 use hourmark_query::Query;
 use hourmark_query::error::InvalidParameter;
 use hourmark_query::request::measures::{MeasureParameters, Measures};
 use hourmark_query::request::time_range::{RangeParameters, ScheduleParameters, TimeRange};
-use hourmark_query::request::{Consistency, ConsistencyName, FilterParameters};
-use hourmark_query::scan::{EventFilter, not_stored};
+use hourmark_query::request::{Consistency, ConsistencyName, FilterParameters, several_groups};
+use hourmark_query::scan::EventFilter;
 use hourmark_server::api::{Given, Parameter, QueryString};
 use hourmark_server::http::Problem;
 use hourmark_server::http::parameters::repeated;
@@ -81,9 +82,10 @@ pub const OUTCOME: Parameter = Parameter::text(
 .matching("^(ok|error)$");
 pub const LABEL: Parameter = Parameter::text(
     "label",
-    "Select only the events with this label, written as `NAME:VALUE`, such as `version:1.5.0`. Labels cannot be\n\
-     combined with each other, and only `version` can be combined with the route.",
-);
+    "Select only the events with this label, written as `NAME:VALUE`, such as `version:1.5.0`. If it is repeated, an\n\
+     event must have all labels. Only `version` can be combined with the route.",
+)
+.repeatable(EVENT_LABELS_MAX);
 pub const COMPARE: Parameter = Parameter::text(
     "compare",
     "Compare with the same time range one `hour`, `day` or `week` earlier, or with the `previous` range of equal \
@@ -95,12 +97,9 @@ pub const HISTOGRAM: Parameter = Parameter::flag(
     "Add `histogram`, the distribution of the response times, to each set of statistics. CSV omits it.",
 );
 
-/// Reads the query string of a route that breaks events down. A second `label` or `group_by` requests a combination that is not stored.
+/// Reads the query string of a route that breaks events down, and says what to do instead of repeating `group_by`.
 pub fn read_breakdown(parameters: &QueryString) -> Result<Given, Problem> {
-    parameters.read().map_err(|problem| {
-        let repeated = ["label", "group_by"].into_iter().find(|name| problem == repeated(name));
-        repeated.map_or(problem, |name| not_stored(name).into())
-    })
+    parameters.read().map_err(|problem| if problem == repeated("group_by") { several_groups().into() } else { problem })
 }
 
 /// Reads the time range.
@@ -123,8 +122,8 @@ pub fn measures(query: &Query, given: &Given) -> Result<Measures, InvalidParamet
 
 /// Reads the parameters that select some of an app's events.
 pub fn event_filter(given: &Given) -> Result<EventFilter, InvalidParameter> {
-    let [route, outcome, label] = [&ROUTE, &OUTCOME, &LABEL].map(|parameter| given.owned(parameter));
-    FilterParameters { route, outcome, label }.parse()
+    let [route, outcome] = [&ROUTE, &OUTCOME].map(|parameter| given.owned(parameter));
+    FilterParameters { route, outcome, labels: given.all(&LABEL).map(str::to_owned).collect() }.parse()
 }
 
 /// Reads `consistency` and `after`.

@@ -285,6 +285,9 @@ pub fn app_error_response<'a>(
             Err(error) => return to_problem(&error).into_response(),
         };
         let mut detail = explain_no_events(app, searched, is_known, as_of.as_ref());
+        if coverage.as_ref().is_some_and(|coverage| !coverage.labels_apart.is_empty()) {
+            detail = format!("not all hours have this combination of labels, and the others have {detail}");
+        }
         let lacks_quarantined = query.lacks_quarantined();
         if lacks_quarantined {
             detail += &format!("; {LACKS_QUARANTINED}");
@@ -311,7 +314,7 @@ fn explain_no_events(app: &AppId, searched: Searched, is_known: bool, as_of: Opt
         if let Some(route) = &searched.filter.route {
             events += &format!(" and route {:?}", route.as_str());
         }
-        if let Some(label) = &searched.filter.label {
+        for label in &searched.filter.labels {
             events += &format!(" and label {:?}", label.to_string());
         }
     }
@@ -329,10 +332,11 @@ fn explain_no_events(app: &AppId, searched: Searched, is_known: bool, as_of: Opt
         ),
     };
     if searched.has_overflow {
-        let (many, one) = match (&searched.filter.route, &searched.filter.label) {
-            (_, None) => ("routes", "route"),
-            (None, Some(_)) => ("values of this label", "value"),
-            (Some(_), Some(_)) => ("routes or versions", "route or version"),
+        let (many, one) = match (&searched.filter.route, &searched.filter.labels[..]) {
+            (_, []) => ("routes", "route"),
+            (None, [_]) => ("values of this label", "value"),
+            (None, _) => ("values of one of these labels", "value"),
+            (Some(_), _) => ("routes or versions", "route or version"),
         };
         detail += &format!("; the app had too many {many}, so the events may count in the {one} {:?}", Route::OTHER);
     }

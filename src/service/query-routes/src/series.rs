@@ -3,7 +3,7 @@
 use super::app;
 use super::parameters::{
     AFTER, APDEX, BELOW, CONSISTENCY, CONTAINS, DATE, DAYS, FROM, HOUR, HOURS, IF_NONE_MATCH, LABEL, LAST, OUTCOME,
-    PREFIX, QUANTILES, ROUTE, SLO, TO, TZ, consistency, event_filter, measures, read_breakdown, schedule, time_range,
+    PREFIX, QUANTILES, ROUTE, SLO, TO, TZ, consistency, event_filter, measures, schedule, time_range,
 };
 use super::replies::{NOT_MODIFIED, TIMED_OUT, cacheable};
 use super::respond::{Exchange, to_problem};
@@ -115,7 +115,7 @@ pub(super) const ROUTES: &[Endpoint<Query>] = &[Endpoint {
 async fn series(query: Query, Incoming { caller, parameters, headers, .. }: Incoming) -> Response {
     let exchange = Exchange::begin(&query, &headers);
     let response = async {
-        let given = read_breakdown(&parameters)?;
+        let given = parameters.read()?;
         let range = time_range(&query, &given)?;
         let range = range.or_last(Duration::from_hours(24)).or_until_now().with_selected(&schedule(&given))?;
         let step = step(&query, given.get(&STEP).unwrap_or("hour"))?;
@@ -140,7 +140,7 @@ async fn series(query: Query, Incoming { caller, parameters, headers, .. }: Inco
                 return Err(Problem::bad_parameter("operation", "requires `target`"));
             }
             let invalid = |_| Problem::bad_parameter("operation", "must be an operation that /v1/calls lists");
-            filter.label = Some(Label::new(LabelName::OPERATION, operation).map_err(invalid)?);
+            filter.labels.push(Label::new(LabelName::OPERATION, operation).map_err(invalid)?);
         }
         let read_steps = async |covered: TimeRange, grid: Grid| {
             let (periods, cut) = covered.steps(step, grid)?;

@@ -10,10 +10,9 @@ use cluster::offline::ReplicaLog;
 use cluster::{Committed, LogPosition, Offset, PAYLOAD_BYTES_MAX, Payload, ReaderPosition, StateMachine as _, Term};
 use hourmark_aggregate::{Aggregation, FindPartition, Partition, ProposeError};
 use hourmark_metrics::Metrics;
-use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, SketchConfig, Window};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, SketchConfig, Window};
 use hourmark_model::format::{Checkpoint, CheckpointReader, CheckpointResult, Consumed, Entry, MinuteLimits};
-use hourmark_model::segment::WindowSet;
-use hourmark_scan::FilledHours;
+use hourmark_scan::{DayLabels, FilledHours};
 use hourmark_store::reconstruction::Shortfall;
 use hourmark_store::{PartitionState, Policy, Store};
 use std::collections::BTreeMap;
@@ -231,7 +230,7 @@ impl Partition for ReplayedPartition {
         Ok(self.state.reader().routes(app, day)?)
     }
 
-    fn stored_labels(&self, app: &AppId, day: Hour) -> io::Result<BTreeMap<Label, WindowSet>> {
+    fn stored_labels(&self, app: &AppId, day: Hour) -> io::Result<DayLabels> {
         Ok(self.state.reader().stored_labels(app, day)?)
     }
 

@@ -1,6 +1,6 @@
 //! Which route has made a call. See decision 35.
 //!
-//! Labels are not combined with each other, so the route, the target, the operation and the risk together are the value of one label.
+//! The labels of calls are stored apart, so the route, the target, the operation and the risk together are the value of one label.
 //!
 //! An erasure replaces only its own part of a site. Otherwise, the calls of an erased route would become unattributed, and be estimated for
 //! other routes.

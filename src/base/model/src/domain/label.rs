@@ -1,7 +1,7 @@
 //! Labels, such as `version` or `instance`. Each divides the events of an app by its values.
 //!
-//! Labels are not combined with each other, so their cost is a sum and not a product. Only the version is also stored for each route,
-//! and the operation of a call for each target.
+//! An event counts in one series for its whole set of labels, so that a query can combine them. A label with too many values is stored
+//! apart instead. Only the version is also stored for each route, and the operation of a call for each target.
 
 use super::companion::is_companion;
 use super::route::Route;
@@ -22,6 +22,10 @@ pub const LABEL_VALUES_MAX: usize = 1000;
 
 /// The same for the version. It is lower, because each version has a series for each route.
 pub const VERSIONS_MAX: usize = 100;
+
+/// The most sets of labels that an app has in an hour before its label with the most values is stored apart. A query of a single label adds
+/// up the sets that have it, so this bounds how much slower such a query gets. Decision 31 has the measurements.
+pub const LABEL_SETS_MAX: usize = 128;
 
 /// The most labels that are read of one event. It exceeds what an app keeps, so that further labels do not displace established ones.
 pub const EVENT_LABELS_MAX: usize = 32;

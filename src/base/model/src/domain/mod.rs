@@ -59,8 +59,8 @@ pub use identity::{
     SEQUENCES_KEPT, SEQUENCES_MIN, Sequence,
 };
 pub use label::{
-    EVENT_LABELS_MAX, LABEL_NAME_BYTES_MAX, LABEL_NAMES_MAX, LABEL_VALUES_MAX, Label, LabelError, LabelName,
-    LabelValue, VERSIONS_MAX,
+    EVENT_LABELS_MAX, LABEL_NAME_BYTES_MAX, LABEL_NAMES_MAX, LABEL_SETS_MAX, LABEL_VALUES_MAX, Label, LabelError,
+    LabelName, LabelValue, VERSIONS_MAX,
 };
 pub use label_settings::{LabelSettings, app_in_environment};
 pub use link::{LINKS_KEPT, Link, OWN_APP_TARGET};

@@ -2,14 +2,16 @@
 
 use super::chunk::WindowSet;
 use crate::domain::{
-    APP_ID_BYTES_MAX, AppId, CALLS_SUFFIX, CallSite, ErasedSeries, Hour, LOSSES_SUFFIX, Label, LabelName, LabelValue,
-    MINUTES, ROUTE_BYTES_MAX, Route, is_companion,
+    APP_ID_BYTES_MAX, AppId, CALLS_SUFFIX, CallSite, ErasedSeries, Hour, LOSSES_SUFFIX, LabelName, MINUTES,
+    ROUTE_BYTES_MAX, Route, is_companion,
 };
 use serde::{Deserialize, Serialize};
 use std::ops::Range;
 
 const END: u8 = 0;
 const EQUALS: u8 = 1;
+/// What the labels of a set begin with. It is no valid name of a label.
+const SET: &[u8] = b",\x01set\0";
 const HOURS_PER_DAY: u32 = 24;
 
 /// The span of time that a run or a segment covers, and the length of its windows.
@@ -29,45 +31,63 @@ pub enum Bucket {
 /// the label with the empty name. Names and values contain no control characters. So keys are ordered by app; the app as a whole comes
 /// first, then its routes by name, and then the series without a route.
 ///
-/// For its route and for each of its labels, an event is in exactly one series that has it. If it has a route and a version, that is the
-/// same series, so versions take hardly any space. A route or a version is therefore the sum of all series that have it. In a
-/// companion, the operation takes the place of the version.
+/// | Series | Labels | Events |
+/// |---|---|---|
+/// | Of a route | The route, and the version if the event has one | Each event with a route |
+/// | Of a set | The marker `,` = `set`, and all labels that are not stored apart | Each event that has such a label besides the version |
+/// | Apart | One label | Each event with a label that is stored apart, or with a version but no route |
 ///
-/// Likewise, a region can share the series of an instance, because an instance has only one region. It can also have series of its own,
-/// and is the sum of both kinds.
+/// So for its route and for each of its labels, an event counts in exactly one series, and a route or a label is the sum of all series
+/// that have it. The exception is the version of a set, which only serves to combine it with the other labels. A companion has no sets,
+/// and its operation takes the place of the version.
+///
+/// Releases up to 0.8.0 stored all labels apart, but could append the region to the series of an instance.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SeriesKey<'a>(pub &'a [u8]);
 
 /// What distinguishes a series from the others of its app. The texts are bytes, so that a scan need not validate them.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default)]
 pub struct SeriesParts<'a> {
     /// Its route.
     pub route: Option<&'a [u8]>,
-    /// The name and the value of its label.
-    pub label: Option<(&'a [u8], &'a [u8])>,
-    /// The region, if that shares the series of an instance.
-    pub region: Option<&'a [u8]>,
+    /// Whether it is the series of a set of labels.
+    pub is_set: bool,
+    labels: &'a [u8],
 }
 
 impl<'a> SeriesParts<'a> {
-    /// Returns those of a series with this route and label.
-    pub fn new(route: Option<&'a Route>, label: Option<&'a Label>) -> SeriesParts<'a> {
-        SeriesParts {
-            route: route.map(|route| route.as_str().as_bytes()),
-            label: label.map(|label| (label.name.as_str().as_bytes(), label.value.as_str().as_bytes())),
-            region: None,
-        }
+    /// Returns those of a series whose key has these bytes after its app and route.
+    #[inline]
+    pub fn new(route: Option<&'a [u8]>, labels: &'a [u8]) -> SeriesParts<'a> {
+        let of_set = labels.strip_prefix(SET);
+        SeriesParts { route, is_set: of_set.is_some(), labels: of_set.unwrap_or(labels) }
     }
 
-    /// Returns the names and the values of its labels.
+    /// Returns the names and the values of its labels, ascending by name.
     #[inline]
-    pub fn labels(self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
-        self.label.into_iter().chain(self.region.map(|region| (LabelName::REGION.as_bytes(), region)))
+    pub fn labels(self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> + Clone {
+        let mut texts = self.labels.split(|byte| matches!(*byte, EQUALS | END));
+        std::iter::from_fn(move || texts.next().zip(texts.next()))
+    }
+
+    /// Returns the labels in whose sums it counts: all but the version of a set.
+    #[inline]
+    pub fn summed_labels(self) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
+        self.labels().filter(move |(name, _)| !self.is_set || *name != LabelName::VERSION.as_bytes())
     }
 
     /// Returns the value of its label with this name.
+    #[inline]
     pub fn value_of(self, name: &LabelName) -> Option<&'a [u8]> {
         self.labels().find(|label| label.0 == name.as_str().as_bytes()).map(|(_, value)| value)
+    }
+
+    /// Returns whether it has exactly these names and values, in this order.
+    #[inline]
+    pub fn has_exactly<'l>(self, mut labels: impl Iterator<Item = (&'l str, &'l str)>) -> bool {
+        let after = |rest: &'a [u8], text: &str, end: u8| rest.strip_prefix(text.as_bytes())?.strip_prefix(&[end]);
+        let rest = labels.try_fold(self.labels, |rest, (name, value)| after(after(rest, name, EQUALS)?, value, END));
+        rest.is_some_and(<[u8]>::is_empty)
     }
 }
 
@@ -154,17 +174,22 @@ impl<'a> SeriesKey<'a> {
         }
     }
 
-    /// Appends a label to the key of an app or a route.
-    pub fn push_label(name: &LabelName, value: &LabelValue, key: &mut Vec<u8>) {
+    /// Appends a valid label to the key of an app, a route or a set.
+    pub fn push_label(name: &str, value: &str, key: &mut Vec<u8>) {
         SeriesKey::push_name(name, key);
-        key.extend_from_slice(value.as_str().as_bytes());
+        key.extend_from_slice(value.as_bytes());
         key.push(END);
     }
 
     /// Appends what all values of a label begin with.
-    pub fn push_name(name: &LabelName, key: &mut Vec<u8>) {
-        key.extend_from_slice(name.as_str().as_bytes());
+    pub fn push_name(name: &str, key: &mut Vec<u8>) {
+        key.extend_from_slice(name.as_bytes());
         key.push(EQUALS);
+    }
+
+    /// Appends what the labels of all sets begin with to the key of an app.
+    pub fn push_set(key: &mut Vec<u8>) {
+        key.extend_from_slice(SET);
     }
 
     /// Returns what the keys of an app's series that have a route begin with.
@@ -177,21 +202,11 @@ impl<'a> SeriesKey<'a> {
         [app.as_str().as_bytes(), &[END, EQUALS + 1]].concat()
     }
 
-    /// Returns whether a label can follow a route or another label in the keys of an app, so that its series have no common prefix.
-    pub fn is_scattered(app: &AppId, name: &str) -> bool {
-        name == LabelName::per_route(app.as_str()) || name == LabelName::REGION
-    }
-
     /// Returns what the keys of an app's erased series begin with. Other keys may begin with it too.
     pub fn erased_prefix(app: &AppId, erased: &ErasedSeries) -> Vec<u8> {
         let route = if let ErasedSeries::Route(route) = erased { Some(route) } else { None };
         // In a companion, any call site may name the route.
-        let mut prefix = SeriesKey::encode(app, route.filter(|_| !is_companion(app.as_str())));
-        if let Some(name) = erased.label_name().filter(|name| !SeriesKey::is_scattered(app, name)) {
-            prefix.extend_from_slice(name.as_bytes());
-            prefix.push(EQUALS);
-        }
-        prefix
+        SeriesKey::encode(app, route.filter(|_| !is_companion(app.as_str())))
     }
 
     /// Returns whether the bytes have the layout of a key. The other methods need that.
@@ -200,7 +215,8 @@ impl<'a> SeriesKey<'a> {
             take_text(self.0, suffix as u8).and_then(|(app, rest)| Some((app, rest.strip_prefix(&[END])?)))
         };
         let app = take_text(self.0, END).or_else(|| of_companion(CALLS_SUFFIX)).or_else(|| of_companion(LOSSES_SUFFIX));
-        let Some((app, mut rest)) = app else { return false };
+        let Some((app, labels)) = app else { return false };
+        let mut rest = labels.strip_prefix(SET).unwrap_or(labels);
         let mut last_name = None;
         while !rest.is_empty() {
             let Some((name, after_name)) = take_text(rest, EQUALS) else { return false };
@@ -232,29 +248,23 @@ impl<'a> SeriesKey<'a> {
         (route, &labels[route.map_or(0, |route| route.len() + 2)..])
     }
 
-    /// Returns its route and its labels. The only second label that any release writes is a region.
+    /// Returns its route and its labels.
+    #[inline]
     pub fn parts(self) -> SeriesParts<'a> {
-        let (route, others) = self.labels();
-        let mut texts = others.split(|byte| matches!(*byte, EQUALS | END));
-        let label = texts.next().zip(texts.next());
-        SeriesParts { route, label, region: texts.nth(1) }
+        let (route, labels) = self.labels();
+        SeriesParts::new(route, labels)
     }
 
     /// Returns the key with `(other)` in place of its erased route or value; `None` if it is not one of the erased series.
     pub fn after_erasing(self, erased: &ErasedSeries) -> Option<Vec<u8>> {
-        let SeriesParts { route, label, region } = self.parts();
-        let (start, text) = match (route, label, region) {
-            (Some(route), ..) if erased.has_route(route) => (self.whole_app().0.len() + 1, route),
-            (_, Some((name, value)), _) if erased.has_label(name, value) => {
-                (self.0.len() - self.labels().1.len() + name.len() + 1, value)
-            }
-            (.., Some(region)) if erased.has_label(LabelName::REGION.as_bytes(), region) => {
-                (self.0.len() - 1 - region.len(), region)
-            }
-            _ => return None,
+        let parts = self.parts();
+        let (name, text) = match parts.route.filter(|route| erased.has_route(route)) {
+            Some(route) => (&[][..], route),
+            None => parts.labels().find(|(name, value)| erased.has_label(name, value))?,
         };
+        let start = self.0.element_offset(&text[0]).expect("the text is a part of the key");
         // The other parts of a call site stay, or its calls would be taken for unattributed ones.
-        let site = label.and_then(|(name, value)| CallSite::of_label(name, value));
+        let site = CallSite::of_label(name, text);
         let rest = site.and_then(|site| Some(site.after_erasing(erased)).filter(|rest| *rest != site)?.value());
         let replacement = rest.as_deref().unwrap_or(Route::OTHER);
         Some([&self.0[..start], replacement.as_bytes(), &self.0[start + text.len()..]].concat())
@@ -263,12 +273,6 @@ impl<'a> SeriesKey<'a> {
     /// Returns whether it has a route.
     pub fn has_route(self) -> bool {
         self.0.get(self.whole_app().0.len()) == Some(&EQUALS)
-    }
-
-    /// Returns its labels besides the route.
-    pub fn other_labels(self) -> impl Iterator<Item = Label> {
-        let label = |(name, value)| Label::new(str::from_utf8(name).ok()?, str::from_utf8(value).ok()?).ok();
-        self.parts().labels().filter_map(label)
     }
 
     /// Returns its route.

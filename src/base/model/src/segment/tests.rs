@@ -301,7 +301,11 @@ fn series_with_further_labels_need_no_other_format() {
     let config = SketchConfig::default();
     let (bucket, stored) = (Bucket::Minutes(Hour(25)), entries(runs(&steady(30), false, &config)));
     let chunk = &stored[&bucket][0].1;
-    let keys = [&b"shop\0\x01GET /a\0version\x011.5\0"[..], b"shop\0instance\x01pod-3\0region\x01eu\0"];
+    let keys = [
+        &b"shop\0\x01GET /a\0version\x011.5\0"[..],
+        b"shop\0,\x01set\0#tier\x01gold\0version\x011.5\0",
+        b"shop\0instance\x01pod-3\0region\x01eu\0",
+    ];
     let labelled: Stored = [(bucket, keys.map(|key| (key.to_vec(), chunk.clone())).to_vec())].into();
     let all = concat(concat(stored.clone(), labelled.clone()), labelled);
     assert_eq!(decoded(&merged(&all, |_| 0, &config), &config), decoded(&all, &config));

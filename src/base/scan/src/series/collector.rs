@@ -4,7 +4,8 @@
 //! holds for each span of the selected times.
 
 use super::{Cursor, SeriesPage, SeriesRollups, SeriesSelection, add_to, common, contains};
-use hourmark_model::domain::{AppId, Hour, Minute, QuarterHour, Rollup, Route, SketchConfig};
+use hourmark_model::domain::{AppId, Hour, LabelName, Minute, QuarterHour, Rollup, Route, SketchConfig};
+use hourmark_model::segment::WindowSet;
 use std::borrow::Cow;
 use std::ops::Range;
 
@@ -115,6 +116,16 @@ impl<'a> Collector<'a> {
     /// Notes that an app has events in [`Route::OTHER`].
     pub fn note_overflow(&mut self) {
         self.page.has_overflow = true;
+    }
+
+    /// Notes that an app has a label of the selected combination apart in some hours of the day that begins with `day`.
+    pub fn note_apart(&mut self, app: &AppId, day: Hour, name: &LabelName, hours: WindowSet) {
+        self.page.apart.add(app, day, name, hours);
+    }
+
+    /// Returns the hours of an app's day that must not be added, because a label is stored apart in them.
+    pub fn apart_hours(&self, app: &AppId, day: Hour) -> WindowSet {
+        self.page.apart.of_day(app, day) | self.selection.apart.of_day(app, day)
     }
 
     /// Counts work that adds nothing, such as looking up a series.

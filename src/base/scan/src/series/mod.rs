@@ -8,11 +8,12 @@ mod collector;
 pub use collector::Collector;
 
 use super::StoredAt;
+use super::apart::ApartHours;
 use super::apps::AppFilter;
 use super::labels::{LabelFilter, RouteFilter};
 use cluster_base::Offset;
 use hourmark_model::domain::{
-    AppId, Hour, Label, LabelValue, MINUTES, Minute, OutcomeKind, Rollup, Route, SketchConfig,
+    AppId, Hour, Label, LabelName, LabelValue, MINUTES, Minute, OutcomeKind, Rollup, Route, SketchConfig,
 };
 use hourmark_model::segment::SeriesParts;
 use serde::{Deserialize, Serialize};
@@ -62,6 +63,9 @@ pub struct SeriesSelection {
     /// The minutes of the periods that count. A message has them separately.
     #[serde(skip)]
     pub times: TimeFilter,
+    /// Hours to leave out besides those that the page finds by itself, because another table of the replica has a label apart in them.
+    #[serde(skip)]
+    pub apart: ApartHours,
 }
 
 /// The rollups of a series.
@@ -86,6 +90,8 @@ pub struct SeriesPage {
     pub undivided: Option<Hour>,
     /// Whether routes were selected, and an app has events in [`Route::OTHER`] in the hours of the periods.
     pub has_overflow: bool,
+    /// The hours that it leaves out, because they do not have its combination of labels.
+    pub apart: ApartHours,
 }
 
 /// A page of stored rows.
@@ -229,6 +235,7 @@ impl SeriesSelection {
             labels: LabelFilter::Merged,
             groups: Vec::new(),
             times: TimeFilter::default(),
+            apart: ApartHours::default(),
         }
     }
 
@@ -273,7 +280,7 @@ impl SeriesSelection {
 
     /// Returns whether the total of an app has only some of its events.
     pub fn is_filtered(&self) -> bool {
-        self.needs_route() || self.label().is_some()
+        self.needs_route() || !self.labels.selected().is_empty()
     }
 
     /// Returns whether only events with a route are selected.
@@ -301,29 +308,31 @@ impl SeriesSelection {
         if let RouteFilter::One(route) = &self.routes { Some(route) } else { None }
     }
 
-    /// Returns the only value of a label that is selected.
-    pub fn label(&self) -> Option<&Label> {
-        if let LabelFilter::One(label) = &self.labels { Some(label) } else { None }
-    }
-
-    /// Returns whether a series has the selected route and label.
+    /// Returns whether a series counts in the total: it has the selected route and labels.
     pub fn selects(&self, series: SeriesParts<'_>) -> bool {
-        let wanted = SeriesParts::new(self.route(), self.label());
         (series.route.is_some() || !self.needs_route())
-            && (wanted.route.is_none() || wanted.route == series.route)
-            && wanted.label.is_none_or(|wanted| series.labels().any(|label| label == wanted))
+            && self.route().is_none_or(|route| series.route == Some(route.as_str().as_bytes()))
+            && match self.labels.selected() {
+                [only] => series.summed_labels().any(|label| label == bytes_of(only)),
+                all => has_all(series, all),
+            }
     }
 
-    /// Returns the groups in which a series counts. Only a scan of names can find two.
+    /// Returns the groups in which a series counts. Only a scan of names can find several.
     pub fn groups_of<'a>(&self, series: SeriesParts<'a>) -> impl Iterator<Item = &'a [u8]> {
-        let mut names = series.labels().map(|(name, _)| name);
-        let groups = match &self.labels {
-            _ if !self.selects(series) => [None, None],
-            LabelFilter::Each(name) => [series.value_of(name), None],
-            LabelFilter::Names => [names.next(), names.next()],
-            LabelFilter::Merged | LabelFilter::One(_) => [series.route.filter(|_| self.has_groups()), None],
+        let group = match &self.labels {
+            LabelFilter::Combined(all, name) => {
+                name.as_ref().filter(|_| has_all(series, all)).and_then(|name| series.value_of(name))
+            }
+            _ if !self.selects(series) => None,
+            LabelFilter::Each(name) => {
+                series.summed_labels().find(|label| label.0 == name.as_str().as_bytes()).map(|(_, value)| value)
+            }
+            LabelFilter::Names => None,
+            LabelFilter::Merged | LabelFilter::One(_) => series.route.filter(|_| self.has_groups()),
         };
-        groups.into_iter().flatten().filter(|group| {
+        let names = (self.labels == LabelFilter::Names).then(|| series.summed_labels().map(|(name, _)| name));
+        group.into_iter().chain(names.into_iter().flatten()).filter(|group| {
             self.groups.is_empty() || self.groups.binary_search_by(|other| other.as_str().as_bytes().cmp(group)).is_ok()
         })
     }
@@ -332,8 +341,25 @@ impl SeriesSelection {
     pub fn is_overflow(&self, series: SeriesParts<'_>) -> bool {
         let other = Some(LabelValue::OTHER.as_bytes());
         (self.routes != RouteFilter::Merged && series.route == other)
-            || self.labels.name().is_some_and(|name| series.value_of(name) == other)
+            || self.labels.names().any(|name| series.value_of(name) == other)
     }
+
+    /// Returns the labels of a combination that a series has apart from the others. Any of its events may belong to the combination.
+    pub fn apart_in(&self, series: SeriesParts<'_>) -> impl Iterator<Item = &LabelName> {
+        let is_apart = !series.is_set && self.labels.names().any(|name| series.value_of(name).is_none());
+        let selected = self.labels.selected().iter().filter(move |label| has_all(series, std::slice::from_ref(label)));
+        let group = self.labels.group().filter(|name| series.value_of(name).is_some());
+        // Sets have the version even though it also has series of its own.
+        selected.map(|label| &label.name).chain(group).filter(move |name| is_apart && !name.is_version())
+    }
+}
+
+fn bytes_of(label: &Label) -> (&[u8], &[u8]) {
+    (label.name.as_str().as_bytes(), label.value.as_str().as_bytes())
+}
+
+fn has_all(series: SeriesParts<'_>, labels: &[Label]) -> bool {
+    labels.iter().all(|wanted| series.labels().any(|label| label == bytes_of(wanted)))
 }
 
 impl SeriesRollups {
@@ -380,6 +406,8 @@ impl SeriesPage {
             is_same
         });
         let (undivided, has_overflow) = (self.undivided.max(other.undivided), self.has_overflow || other.has_overflow);
-        SeriesPage { series, through, undivided, has_overflow }
+        let mut apart = self.apart;
+        apart.add_all(&other.apart);
+        SeriesPage { series, through, undivided, has_overflow, apart }
     }
 }

@@ -35,9 +35,9 @@ pub struct Arguments {
     /// List only the requests of this route
     #[arg(long)]
     route: Option<String>,
-    /// List only the requests with this label
+    /// List only the requests with this label. Repeat it to require several
     #[arg(long, value_name = "NAME:VALUE")]
-    label: Option<Label>,
+    label: Vec<Label>,
     /// Number of requests to show, up to 1000
     #[arg(short = 'n', long, value_name = "NUMBER", default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..=1000))]
     limit: u16,
@@ -61,7 +61,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
     let clock = range.clock();
     let mut parameters = range.parameters(None);
     parameters.extend([("app_id", Some(app.clone())), ("kind", Some(kind.clone())), ("route", route.clone())]);
-    parameters.extend([("label", label.as_ref().map(Label::to_string)), ("limit", Some(limit.to_string()))]);
+    parameters.extend(label.iter().map(|label| ("label", Some(label.to_string()))));
+    parameters.push(("limit", Some(limit.to_string())));
     let response: Box<RawValue> = client.get("exemplars", parameters).await?;
     let list: ExemplarsResponse = serde_json::from_str(response.get()).map_err(unreadable)?;
     if !list.error_messages && kind == "failed" {

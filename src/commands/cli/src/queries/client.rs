@@ -128,8 +128,9 @@ fn in_flags(response: &ErrorResponse) -> Option<String> {
         ));
     }
     let named = |why: String, name: &str| why.replace(&format!("`{name}`"), &flag(name));
-    let why =
-        ["from", "to", "last", "compare", "below", "label"].into_iter().fold(why.replace("step=", "--step "), named);
+    let why = ["from", "to", "last", "compare", "below", "label", "tz"]
+        .into_iter()
+        .fold(why.replace("step=", "--step "), named);
     let why = why.replace("with `route`", "with --route");
     Some(format!("{}: {why}", flag(name)))
 }

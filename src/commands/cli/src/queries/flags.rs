@@ -110,8 +110,7 @@ pub struct Filter {
     /// Include only this route, such as 'GET /cart/{id}'. `hourmark top --app APP --group-by route` lists the routes
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub route: Option<String>,
-    /// Include only events with this label, such as version:1.5.0. `hourmark labels APP` lists the labels
-    // A list, so that the node can respond to a second label with the combinations that it stores.
+    /// Include only events with this label, such as version:1.5.0. Repeat it to require several. `hourmark labels APP` lists the labels
     #[arg(long = "label", value_name = "NAME:VALUE", value_parser = parse_label)]
     pub labels: Vec<Label>,
     /// Include only successful or only failed requests
@@ -150,7 +149,7 @@ fn quantiles(list: &str) -> Result<String, Infallible> {
 }
 
 /// Reads `NAME:VALUE` or `NAME=VALUE`.
-fn parse_label(text: &str) -> Result<Label, LabelError> {
+pub fn parse_label(text: &str) -> Result<Label, LabelError> {
     let (name, value) = text.split_once([':', '=']).ok_or(LabelError::NoValue)?;
     Label::new(name, value)
 }
@@ -236,7 +235,7 @@ impl Range {
     }
 
     /// Adds today's date to a time of day such as `9:30`.
-    fn with_date(&self, time: &str) -> String {
+    pub fn with_date(&self, time: &str) -> String {
         let Ok(time_of_day) = Time::strptime("%H:%M", time) else { return time.to_owned() };
         self.today().to_datetime(time_of_day).strftime("%FT%R").to_string()
     }

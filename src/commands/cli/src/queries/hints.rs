@@ -65,10 +65,10 @@ async fn for_filter(client: &QueryClient<'_>, app: &str, filter: &Filter, mut ra
     if found.total?.numbers.outcome_count.is_none() && filter.outcome.is_some() {
         return Some("\nThe app's events have neither a status nor an error field.".to_owned());
     }
-    if let Some(label) = filter.labels.first()
-        && let Some(hint) = for_value(client, app, label, &range).await
-    {
-        return Some(hint);
+    for label in &filter.labels {
+        if let Some(hint) = for_value(client, app, label, &range).await {
+            return Some(hint);
+        }
     }
     let mut route = String::new();
     Route::write_name("", filter.route.as_deref().unwrap_or_default(), &mut route);

@@ -23,16 +23,18 @@ pub fn untimed(rows: &[&Measured]) -> Option<String> {
 pub fn overflow(overflowed: Option<bool>, filter: &Filter, group_by: Option<&str>) -> Option<String> {
     let selected = filter.labels.first().map(|label| label.name.as_str());
     let has_routes = filter.route.is_some() || group_by == Some("route");
+    let is_combined = !has_routes && filter.labels.len() + usize::from(group_by.is_some()) > 1;
     let (group, limit) = match group_by.filter(|name| *name != "route").or(selected) {
         None => {
             ("route", format!("{ROUTES_MAX} routes; to stay below the limit, send route templates instead of URLs"))
         }
+        Some(_) if is_combined => ("value of a label", format!("{LABEL_VALUES_MAX} values or {VERSIONS_MAX} versions")),
         Some(_) if has_routes => ("route or version", format!("{ROUTES_MAX} routes or {VERSIONS_MAX} versions")),
         Some(LabelName::VERSION) => ("version", format!("{VERSIONS_MAX} versions")),
         Some(name) => (name, format!("{LABEL_VALUES_MAX} values of a label")),
     };
     (overflowed == Some(true)).then(|| {
-        let reasons = if group == LabelName::INSTANCE { "has expired, it was erased," } else { "was erased" };
+        let reasons = if group == LabelName::INSTANCE || is_combined { "has expired, it was erased," } else { "was erased" };
         format!(
             "note: some events count in {} instead of their {group}, because it {reasons} or the app exceeded the limit of \
              {limit}",

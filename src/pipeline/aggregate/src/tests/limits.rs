@@ -34,7 +34,7 @@ fn exemplars_and_labels(script: &Script) -> (u64, u64) {
             loop {
                 if bucket.has_exemplars() {
                     page.chunk().exemplars(|_| exemplars += 1).unwrap();
-                } else if matches!(bucket, Bucket::Day(_)) && page.key().parts().label.is_some() {
+                } else if matches!(bucket, Bucket::Day(_)) && page.key().parts().labels().next().is_some() {
                     Decoder::default()
                         .decode(page.chunk(), ALL_WINDOWS, |_, cell| by_label.add(cell, &config))
                         .unwrap();

@@ -32,7 +32,7 @@ enum Detail {
     Nothing,
     Routes,
     RoutesAndMinutes,
-    /// Also the labels that have at most this many values in their app.
+    /// Also the sets of labels, and the labels apart that have at most this many values in their app.
     Labels(usize),
 }
 

@@ -102,6 +102,7 @@ impl Filling {
             filled
         };
         self.table.set_window(arguments.partition.window());
+        self.label_places.forbids_sets = !arguments.partition.reads_label_sets();
         let first_hour = arguments.minute_limits().map(|limits| limits.first_hour);
         self.table.set_minutes_from(first_hour.map(|first| first.max(arguments.partition.minutes_from())));
         self.table.set_confirmed_time(arguments.environment.clock.expiry_ms());

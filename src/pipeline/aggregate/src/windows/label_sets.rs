@@ -1,14 +1,11 @@
 //! Resolves the label sets of one batch to series, so that an event needs one lookup for all its labels. Pure.
 
 use super::exemplars::{Candidates, Text};
-use super::labels::HashedLabel;
+use super::labels::{HashedLabel, Place};
 use super::series::{Admission, SeriesName, SeriesNumbers};
 use hourmark_model::domain::{AppId, Hour, LabelName};
 use hourmark_model::format::{LabelSet, LabelTable};
 use std::ops::Range;
-
-/// A region shares the series of its instances while their app has at most this many. A query by region adds up all these series.
-const SHARING_INSTANCES_MAX: usize = 32;
 
 /// The label sets of a batch, and what they mean for the app whose events are being aggregated.
 pub struct ResolvedSets<'a> {
@@ -16,10 +13,12 @@ pub struct ResolvedSets<'a> {
     labels: Vec<BatchLabel<'a>>,
     /// Counts the apps so far. Results for earlier apps are outdated.
     app_number: u32,
+    /// Counts the apps, and the labels that were put apart. Earlier places of labels are outdated.
+    round: u32,
     /// The role of the label that shares the series of the app's routes.
     per_route: Role,
-    /// The hour for which it was last decided whether the app's regions share series, and that decision.
-    shares: Option<(Hour, bool)>,
+    /// The labels of the set that is being looked up.
+    joined: Vec<HashedLabel<'a>>,
     /// By the index of the set.
     sets: Vec<ResolvedSet>,
     /// The numbers of the series of all sets. A set begins at the same place here as its labels do in the table.
@@ -29,17 +28,32 @@ pub struct ResolvedSets<'a> {
 struct BatchLabel<'a> {
     label: HashedLabel<'a>,
     role: Role,
-    /// The number of the app and the hour for which the label's own series was looked up, and that series.
-    series: Option<(u32, Hour, u32)>,
+    /// The round and the hour for which its place was looked up, and that place.
+    place: Option<(u32, Hour, LabelPlace<'a>)>,
 }
 
-/// The names that matter for sharing series. Comparing these is faster than comparing texts.
+/// Where the events with a label count.
+#[derive(Clone, Copy)]
+enum LabelPlace<'a> {
+    /// In the series with this number, which is 0 if the label has no place.
+    Apart(u32),
+    /// In the series of a set with this label, which may be the `(other)` of their own.
+    InSet(HashedLabel<'a>),
+}
+
+/// The series of one app in one hour.
+struct Target<'t, 'h> {
+    app: &'t AppId,
+    hour: Hour,
+    numbers: &'t mut SeriesNumbers,
+    admission: &'t mut Admission<'h>,
+}
+
+/// The names that can share the series of a route. Comparing these is faster than comparing texts.
 #[derive(Clone, Copy, PartialEq)]
 enum Role {
     Version,
     Operation,
-    Instance,
-    Region,
     Other,
 }
 
@@ -60,8 +74,6 @@ impl Role {
         match name {
             LabelName::VERSION => Role::Version,
             LabelName::OPERATION => Role::Operation,
-            LabelName::INSTANCE => Role::Instance,
-            LabelName::REGION => Role::Region,
             _ => Role::Other,
         }
     }
@@ -73,14 +85,15 @@ impl<'a> ResolvedSets<'a> {
         let label = |(name, value): &(&'a str, &'a str)| BatchLabel {
             label: HashedLabel::new(name, value),
             role: Role::of(name),
-            series: None,
+            place: None,
         };
         ResolvedSets {
             table,
             labels: table.labels().iter().map(label).collect(),
             app_number: 0,
+            round: 0,
             per_route: Role::Version,
-            shares: None,
+            joined: Vec::new(),
             sets: vec![ResolvedSet::default(); table.set_count()],
             series: vec![0; table.member_count()],
         }
@@ -96,8 +109,8 @@ impl<'a> ResolvedSets<'a> {
     pub fn begin_app(&mut self, app: &str) {
         if !self.sets.is_empty() {
             self.app_number += 1;
+            self.round += 1;
             self.per_route = Role::of(LabelName::per_route(app));
-            self.shares = None;
         }
     }
 
@@ -121,7 +134,7 @@ impl<'a> ResolvedSets<'a> {
         let places = if resolved.context == Some(context) {
             resolved.series.clone()
         } else {
-            self.look_up(set, context, app, numbers, admission)
+            self.look_up(set, context.1, Target { app, hour: context.0, numbers, admission })
         };
         &self.series[places.start as usize..places.end as usize]
     }
@@ -150,62 +163,102 @@ impl<'a> ResolvedSets<'a> {
         self.table.members(set).iter().copied().find(|label| self.labels[*label as usize].role == role)
     }
 
-    fn look_up(
-        &mut self,
-        set: LabelSet,
-        (hour, has_route): (Hour, bool),
-        app: &AppId,
-        numbers: &mut SeriesNumbers,
-        admission: &mut Admission<'_>,
-    ) -> Range<u32> {
+    fn look_up(&mut self, set: LabelSet, has_route: bool, mut target: Target<'_, '_>) -> Range<u32> {
         let index = set.index().expect("the empty set has no series");
-        let in_route = self.sets[index].per_route.filter(|_| has_route);
-        let pair = self.member(set, Role::Instance).zip(self.member(set, Role::Region));
-        let pair = pair.filter(|_| self.shares(app, hour, admission));
-        let start = self.table.places(set).start as u32;
+        let (members, per_route) = (self.table.members(set), self.sets[index].per_route);
+        let start = self.table.places(set).start;
         let mut end = start;
-        for &label in self.table.members(set) {
-            self.series[end as usize] = match pair {
-                _ if Some(label) == in_route => continue,
-                Some((_, region)) if label == region => continue,
-                Some((instance, region)) if label == instance => {
-                    let name =
-                        SeriesName { route: None, label: Some(self.label(label)), region: Some(self.label(region)) };
-                    numbers.number(app, name, hour, admission)
-                }
-                _ => self.own_series(label, hour, app, numbers, admission),
-            };
+        if let Some(label) = per_route.filter(|_| !has_route) {
+            let name = SeriesName::new(None, Some(self.label(label)));
+            self.series[end] = target.numbers.number(target.app, name, target.hour, target.admission);
             end += 1;
         }
-        self.sets[index].context = Some((hour, has_route));
-        self.sets[index].series = start..end;
-        start..end
-    }
-
-    /// Returns whether the app's regions share the series of their instances in this hour.
-    fn shares(&mut self, app: &AppId, hour: Hour, admission: &mut Admission<'_>) -> bool {
-        if self.shares.is_none_or(|(decided, _)| decided != hour) {
-            let instances = admission.labels.instances(app, hour, admission.stored_labels);
-            self.shares = Some((hour, instances <= SHARING_INSTANCES_MAX));
+        if members.len() > usize::from(per_route.is_some()) {
+            end = self.add_others(members, end, &mut target);
         }
-        self.shares.is_some_and(|(_, shares)| shares)
+        self.sets[index].context = Some((target.hour, has_route));
+        self.sets[index].series = start as u32..end as u32;
+        self.sets[index].series.clone()
     }
 
-    /// Returns the series that has only this label. Many sets have the same label, so the result is remembered.
-    fn own_series(
-        &mut self,
-        label: u32,
-        hour: Hour,
-        app: &AppId,
-        numbers: &mut SeriesNumbers,
-        admission: &mut Admission<'_>,
-    ) -> u32 {
-        let BatchLabel { label, series: known, .. } = &mut self.labels[label as usize];
-        let series = match *known {
-            Some((app_number, known_hour, series)) if (app_number, known_hour) == (self.app_number, hour) => series,
-            _ => numbers.number(app, SeriesName { route: None, label: Some(label), region: None }, hour, admission),
+    /// Writes the series of a set and of its labels that are apart from `start` on, and returns where they end.
+    fn add_others(&mut self, members: &[u32], start: usize, target: &mut Target<'_, '_>) -> usize {
+        // Usually, the table has the whole set already.
+        self.joined.clear();
+        self.joined.extend(members.iter().map(|label| self.labels[*label as usize].label));
+        if let Some(series) = target.numbers.current(SeriesName::of_set(&self.joined), target.hour) {
+            self.series[start] = series;
+            return start + 1;
+        }
+        loop {
+            self.joined.clear();
+            let mut end = start;
+            for &label in members {
+                match self.place(label, target) {
+                    LabelPlace::InSet(label) => self.joined.push(label),
+                    LabelPlace::Apart(0) => {}
+                    LabelPlace::Apart(series) => {
+                        self.series[end] = series;
+                        end += 1;
+                    }
+                }
+            }
+            if self.joined.iter().all(|label| label.name == LabelName::VERSION) {
+                return end;
+            }
+            if let Some(series) = target.series_of_set(&self.joined) {
+                self.series[end] = series;
+                return end + 1;
+            }
+            self.round += 1;
+        }
+    }
+
+    /// Many sets have the same label, so the result is remembered.
+    fn place(&mut self, label: u32, target: &mut Target<'_, '_>) -> LabelPlace<'a> {
+        let BatchLabel { label, role, place: known } = &mut self.labels[label as usize];
+        let place = match *known {
+            Some((round, hour, place)) if (round, hour) == (self.round, target.hour) => place,
+            _ if *role == self.per_route => target.place_in_set(*label),
+            _ => target.place(*label),
         };
-        *known = Some((self.app_number, hour, series));
-        series
+        *known = Some((self.round, target.hour, place));
+        place
+    }
+}
+
+impl Target<'_, '_> {
+    fn place<'l>(&mut self, label: HashedLabel<'l>) -> LabelPlace<'l> {
+        if let Some(series) = self.numbers.current(SeriesName::new(None, Some(&label)), self.hour) {
+            return LabelPlace::Apart(series);
+        }
+        match self.admit(label) {
+            None => LabelPlace::Apart(0),
+            Some(Place { label, is_apart: false }) => LabelPlace::InSet(label),
+            Some(Place { label, is_apart: true }) => LabelPlace::Apart(self.numbers.number_admitted(
+                self.app,
+                SeriesName::new(None, Some(&label)),
+                self.hour,
+            )),
+        }
+    }
+
+    /// Like [`Target::place`] for the label that counts with the route, and so needs no further series of its own.
+    fn place_in_set<'l>(&mut self, label: HashedLabel<'l>) -> LabelPlace<'l> {
+        let place = (label.name == LabelName::VERSION).then(|| self.admit(label)).flatten();
+        place.filter(|place| !place.is_apart).map_or(LabelPlace::Apart(0), |place| LabelPlace::InSet(place.label))
+    }
+
+    fn admit<'l>(&mut self, label: HashedLabel<'l>) -> Option<Place<'l>> {
+        self.admission.labels.admit(self.app, self.hour, label, self.admission.stored_labels)
+    }
+
+    /// Returns `None` if the hour has too many sets, so that a label has been put apart.
+    fn series_of_set(&mut self, labels: &[HashedLabel<'_>]) -> Option<u32> {
+        let name = SeriesName::of_set(labels);
+        self.numbers.current(name, self.hour).or_else(|| {
+            let has_place = self.admission.labels.admit_set(self.app, self.hour, labels, self.admission.stored_labels);
+            has_place.then(|| self.numbers.number_admitted(self.app, name, self.hour))
+        })
     }
 }

@@ -3,13 +3,18 @@
 //! An app has a limited number of names in an hour and the hour before it, and so has each label of values. Whatever had events in either
 //! hour keeps its place, so a flood of new values displaces nothing. The places of dead instances are free after an hour without events.
 //!
+//! An hour also has a limited number of sets of labels. When they are used up, the label with the most values is stored apart for the rest
+//! of the hour, and the sets of the other labels begin again. A label that had more values than that in the hour before is apart from the
+//! start, so that an app with hundreds of pods does not fill its sets in every hour.
+//!
 //! As with [routes](super::routes), only the leader decides, and what it remembers is a cache of the store and the open tables.
 
 use hourmark_model::domain::{
-    AppId, CALL_SITE_LABEL, CALL_SITES_MAX, Hour, LABEL_NAMES_MAX, LABEL_VALUES_MAX, Label, LabelName, LabelValue,
-    VERSIONS_MAX, is_companion,
+    AppId, CALL_SITE_LABEL, CALL_SITES_MAX, Hour, LABEL_NAMES_MAX, LABEL_SETS_MAX, LABEL_VALUES_MAX, LabelName,
+    LabelValue, VERSIONS_MAX, is_companion,
 };
-use hourmark_model::segment::WindowSet;
+use hourmark_model::segment::SeriesParts;
+use hourmark_scan::DayLabels;
 use std::collections::BTreeMap;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
@@ -21,8 +26,8 @@ const NAME_VALUES: usize = 12;
 /// A day begins with the last hour of the day before it.
 const SLOTS: usize = 25;
 
-/// Returns the stored labels of an app on the UTC day that begins with an hour, each with its hours.
-pub type StoredLabels<'a> = dyn Fn(&AppId, Hour) -> BTreeMap<Label, WindowSet> + 'a;
+/// Returns the stored labels of an app on the UTC day that begins with an hour.
+pub type StoredLabels<'a> = dyn Fn(&AppId, Hour) -> DayLabels + 'a;
 
 /// A valid label with its hash, which is computed once for each batch.
 #[derive(Debug, Clone, Copy)]
@@ -32,12 +37,23 @@ pub struct HashedLabel<'a> {
     pub hash: u64,
 }
 
+/// Where the events with a label count.
+#[derive(Debug, Clone, Copy)]
+pub struct Place<'a> {
+    /// The label, or its `(other)`.
+    pub label: HashedLabel<'a>,
+    /// Whether it has a series of its own, instead of being a part of a set.
+    pub is_apart: bool,
+}
+
 /// Which names and values have a place, for the apps and days that had labels lately.
 #[derive(Debug, Default)]
 pub struct LabelPlaces {
     days: BTreeMap<(AppId, Hour), Day>,
     /// The number of the table that is being filled.
     table: u64,
+    /// Whether all labels are stored apart, because some nodes cannot read sets.
+    pub forbids_sets: bool,
 }
 
 #[derive(Debug, Default)]
@@ -46,6 +62,8 @@ struct Day {
     names: Members,
     /// By the hash of their name. Boxed, because a node of the map has room for eleven.
     values: BTreeMap<u64, Box<Members>>,
+    /// For each slot, the hashes of its sets since a label was last put apart.
+    sets: BTreeMap<usize, Vec<u64>>,
     /// The last table that has used it.
     table: u64,
 }
@@ -59,6 +77,8 @@ struct Members {
     present: [u16; SLOTS],
     /// How many have events in each slot or the one before it.
     recent: [u16; SLOTS],
+    /// For the values of a label, a bit for each slot in which it was put apart.
+    apart: u32,
 }
 
 impl<'a> HashedLabel<'a> {
@@ -68,7 +88,7 @@ impl<'a> HashedLabel<'a> {
 }
 
 impl LabelPlaces {
-    /// Returns the label under which an event counts in this hour: its own, or `(other)` if the value gets no place. Returns `None` if
+    /// Returns where a label counts in this hour: under its own value, or under `(other)` if the value gets no place. Returns `None` if
     /// the name gets none.
     pub fn admit<'l>(
         &mut self,
@@ -76,7 +96,8 @@ impl LabelPlaces {
         hour: Hour,
         label: HashedLabel<'l>,
         stored: &StoredLabels<'_>,
-    ) -> Option<HashedLabel<'l>> {
+    ) -> Option<Place<'l>> {
+        let has_sets = !self.forbids_sets && !is_companion(app.as_str());
         let day = self.day(app, hour.day(), stored);
         let slot = slot_of(hour);
         let name = xxh3_64(label.name.as_bytes());
@@ -88,21 +109,44 @@ impl LabelPlaces {
             CALL_SITE_LABEL if is_companion(app.as_str()) => CALL_SITES_MAX,
             _ => LABEL_VALUES_MAX,
         };
-        let has_place =
-            label.value == LabelValue::OTHER || day.values.entry(name).or_default().admit(label.hash, slot, values_max);
+        let values = day.values.entry(name).or_default();
+        let has_place = label.value == LabelValue::OTHER || values.admit(label.hash, slot, values_max);
+        let is_apart = !has_sets || (label.name != LabelName::VERSION && values.is_apart(slot));
         let admitted = if has_place { label } else { HashedLabel::new(label.name, LabelValue::OTHER) };
         if slot == SLOTS - 1
             && let Some(next_day) = self.days.get_mut(&(app.clone(), Hour(hour.0 + 1)))
         {
             next_day.add(admitted, 1);
         }
-        Some(admitted)
+        Some(Place { label: admitted, is_apart })
     }
 
-    /// Returns how many instances of an app have a place in this hour or the one before it.
-    pub fn instances(&mut self, app: &AppId, hour: Hour, stored: &StoredLabels<'_>) -> usize {
-        let instances = self.day(app, hour.day(), stored).values.get(&xxh3_64(LabelName::INSTANCE.as_bytes()));
-        instances.map_or(0, |instances| instances.recent[slot_of(hour)].into())
+    /// Returns whether a set of labels has a place in this hour. None of them may be apart. If the set gets no place, a label has been put
+    /// apart, and the places of all labels must be looked up again.
+    pub fn admit_set(
+        &mut self,
+        app: &AppId,
+        hour: Hour,
+        labels: &[HashedLabel<'_>],
+        stored: &StoredLabels<'_>,
+    ) -> bool {
+        let day = self.day(app, hour.day(), stored);
+        let slot = slot_of(hour);
+        let (sets, hash) = (day.sets.entry(slot).or_default(), hash_of(labels));
+        if sets.contains(&hash) {
+            return true;
+        }
+        if sets.len() < LABEL_SETS_MAX {
+            sets.push(hash);
+            return true;
+        }
+        sets.clear();
+        let version = xxh3_64(LabelName::VERSION.as_bytes());
+        let joined = day.values.iter_mut().filter(|(name, values)| **name != version && !values.is_apart(slot));
+        if let Some((_, values)) = joined.max_by_key(|(_, values)| values.present[slot]) {
+            values.apart |= 1 << slot;
+        }
+        false
     }
 
     /// Notes that a new table begins.
@@ -114,7 +158,8 @@ impl LabelPlaces {
     /// stored.
     pub fn trim(&mut self, is_stale: bool) {
         let all = self.days.values().flat_map(|day| day.values.values().map(Box::as_ref).chain([&day.names]));
-        let cached: usize = all.map(|members| NAME_VALUES + members.slots.len()).sum();
+        let sets = self.days.values().flat_map(|day| day.sets.values().map(Vec::len));
+        let cached: usize = all.map(|members| NAME_VALUES + members.slots.len()).chain(sets).sum();
         if is_stale || cached > CACHED_MAX {
             self.days.retain(|_, day| day.table == self.table);
         }
@@ -144,18 +189,44 @@ impl LabelPlaces {
     }
 }
 
+/// Returns the hash of some labels, in any order.
+#[inline]
+pub fn hash_of(labels: &[HashedLabel<'_>]) -> u64 {
+    labels.iter().fold(0, |hash, label| hash ^ label.hash)
+}
+
 /// Returns the slot of an hour within its day.
 fn slot_of(hour: Hour) -> usize {
     (hour.0 - hour.day().0) as usize + 1
 }
 
 impl Day {
-    fn new(stored: &BTreeMap<Label, WindowSet>) -> Day {
+    fn new(stored: &DayLabels) -> Day {
         let mut day = Day::default();
-        for (label, hours) in stored {
-            day.add(HashedLabel::new(label.name.as_str(), label.value.as_str()), (*hours as u32) << 1);
+        let mut sets = Vec::new();
+        for (labels, hours) in stored {
+            let (series, slots) = (SeriesParts::new(None, labels), (*hours as u32) << 1);
+            let text = |bytes| str::from_utf8(bytes).expect("stored keys are valid");
+            let labels = Vec::from_iter(series.labels().map(|(name, value)| HashedLabel::new(text(name), text(value))));
+            for label in &labels {
+                day.add(*label, slots);
+                if !series.is_set && label.name != LabelName::VERSION {
+                    day.values_of(label).apart |= slots;
+                }
+            }
+            sets.extend(series.is_set.then_some((labels, slots)));
+        }
+        for (labels, slots) in sets {
+            let joined = labels.iter().fold(slots, |slots, label| slots & !day.values_of(label).apart);
+            for slot in (0..SLOTS).filter(|slot| joined >> slot & 1 == 1) {
+                day.sets.entry(slot).or_default().push(hash_of(&labels));
+            }
         }
         day
+    }
+
+    fn values_of(&mut self, label: &HashedLabel<'_>) -> &mut Members {
+        self.values.entry(xxh3_64(label.name.as_bytes())).or_default()
     }
 
     /// Notes that a label has events in some slots.
@@ -206,6 +277,11 @@ impl Members {
         }
     }
 
+    /// Returns whether the label with these values is stored apart in a slot after the first.
+    fn is_apart(&self, slot: usize) -> bool {
+        self.apart >> slot & 1 == 1 || usize::from(self.present[slot - 1]) > LABEL_SETS_MAX
+    }
+
     fn in_last_slot(&self) -> impl Iterator<Item = u64> {
         self.slots.iter().filter(|(_, slots)| **slots >> (SLOTS - 1) == 1).map(|(member, _)| *member)
     }
@@ -214,12 +290,13 @@ impl Members {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hourmark_model::segment::SeriesKey;
 
     /// Admits labels, and stores the admitted ones as checkpoints would.
     #[derive(Default)]
     struct App {
         places: LabelPlaces,
-        stored: BTreeMap<Hour, BTreeMap<Label, WindowSet>>,
+        stored: BTreeMap<Hour, DayLabels>,
         has_new_leaders: bool,
     }
 
@@ -230,19 +307,79 @@ mod tests {
 
         /// Returns how many of the values `prefix0` to `prefix{count}` get a place.
         fn admit(&mut self, hour: u32, name: &str, prefix: &str, count: usize) -> usize {
+            self.elect();
+            let values = (0..count).map(|number| format!("{prefix}{number}"));
+            values
+                .filter(|value| self.event(hour, &[(name, value)]).iter().any(|place| place.label.value == value))
+                .count()
+        }
+
+        /// Sends each combination of some numbers of pods and tiers. Returns the labels that are apart for the last one.
+        fn apart_after(&mut self, hour: u32, pods: usize, tiers: usize) -> Vec<String> {
+            let mut apart = Vec::new();
+            for pod in (0..pods).map(|number| number.to_string()) {
+                self.elect();
+                for tier in (0..tiers).map(|number| number.to_string()) {
+                    let places = self.event(hour, &[("instance", &pod), ("tier", &tier), ("version", "1")]);
+                    apart = places.iter().filter(|place| place.is_apart).map(|place| place.label.name.into()).collect();
+                }
+            }
+            apart
+        }
+
+        fn elect(&mut self) {
             if self.has_new_leaders {
                 self.places = LabelPlaces::default();
             }
-            let (app, mut admitted) = (AppId::new("shop").unwrap(), 0);
-            for value in (0..count).map(|number| format!("{prefix}{number}")) {
-                let stored = |_: &AppId, day| self.stored.get(&day).cloned().unwrap_or_default();
-                if let Some(label) = self.places.admit(&app, Hour(hour), HashedLabel::new(name, &value), &stored) {
-                    let day = self.stored.entry(Hour(hour).day()).or_default();
-                    *day.entry(Label::new(label.name, label.value).unwrap()).or_default() |= 1 << (hour % 24);
-                    admitted += usize::from(label.value == value);
-                }
+        }
+
+        fn event<'l>(&mut self, hour: u32, labels: &[(&'l str, &'l str)]) -> Vec<Place<'l>> {
+            let app = AppId::new("shop").unwrap();
+            let stored = |_: &AppId, day| self.stored.get(&day).cloned().unwrap_or_default();
+            let admit = |(name, value): &(&'l str, &'l str)| {
+                self.places.admit(&app, Hour(hour), HashedLabel::new(name, value), &stored)
+            };
+            let places = Vec::from_iter(labels.iter().filter_map(admit));
+            let joined = Vec::from_iter(places.iter().filter(|place| !place.is_apart).map(|place| place.label));
+            let has_set = joined.iter().any(|label| label.name != LabelName::VERSION);
+            if has_set && !self.places.admit_set(&app, Hour(hour), &joined, &stored) {
+                return self.event(hour, labels);
             }
-            admitted
+            let mut set = Vec::new();
+            SeriesKey::push_set(&mut set);
+            joined.iter().for_each(|label| SeriesKey::push_label(label.name, label.value, &mut set));
+            let own =
+                places.iter().filter(|place| place.is_apart || place.label.name == LabelName::VERSION).map(|place| {
+                    let mut key = Vec::new();
+                    SeriesKey::push_label(place.label.name, place.label.value, &mut key);
+                    key
+                });
+            for key in own.chain(has_set.then_some(set)) {
+                *self.stored.entry(Hour(hour).day()).or_default().entry(key).or_default() |= 1 << (hour % 24);
+            }
+            places
+        }
+    }
+
+    #[test]
+    fn the_label_with_the_most_values_is_apart_only_in_the_hours_with_too_many_sets() {
+        for mut app in App::with_and_without_new_leaders() {
+            assert!(app.apart_after(21, LABEL_SETS_MAX / 2, 2).is_empty());
+            assert_eq!(app.apart_after(22, LABEL_SETS_MAX / 2 + 1, 2), ["instance"]);
+            assert_eq!(app.apart_after(22, 1, 2), ["instance"]);
+            assert_eq!(app.apart_after(23, 3, LABEL_SETS_MAX / 2), ["tier"]);
+            assert!(app.apart_after(24, 3, 2).is_empty());
+            assert_eq!(app.apart_after(25, LABEL_SETS_MAX + 1, 1), ["instance"]);
+            assert_eq!(app.apart_after(25, 1, LABEL_SETS_MAX + 1), ["instance", "tier"]);
+        }
+    }
+
+    #[test]
+    fn a_label_with_more_values_than_there_are_sets_begins_the_next_hour_apart() {
+        for mut app in App::with_and_without_new_leaders() {
+            assert_eq!(app.apart_after(23, LABEL_SETS_MAX + 1, 1), ["instance"]);
+            assert_eq!(app.apart_after(24, 1, 1), ["instance"]);
+            assert!(app.apart_after(25, 1, 1).is_empty());
         }
     }
 

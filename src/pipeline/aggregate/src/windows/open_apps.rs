@@ -33,7 +33,7 @@ pub struct OpenApp {
     pub id: AppId,
     /// Has each event once, with its route. An event that has a route also has its version here.
     pub by_route: Breakdown,
-    /// Has each event again for each further label.
+    /// Has each event again for its set of labels, and for each label that is stored apart.
     pub by_label: Option<Box<Breakdown>>,
     /// They refer to the series of `by_route`.
     pub candidates: Option<Box<Candidates>>,

@@ -91,19 +91,12 @@ impl Pass<'_> {
         let mut route = self.routes[index];
         if is_not_found {
             // A route that has events in this hour has its place.
-            if let Some(series) =
-                app.by_route.series.current(SeriesName { route: Some(&route), label, region: None }, hour)
-            {
+            if let Some(series) = app.by_route.series.current(SeriesName::new(Some(&route), label), hour) {
                 return series;
             }
             route = admission.routes.name_of_not_found(&app.id, hour.day(), route, admission.stored_routes);
         }
-        let series = app.by_route.series.number(
-            &app.id,
-            SeriesName { route: Some(&route), label, region: None },
-            hour,
-            admission,
-        );
+        let series = app.by_route.series.number(&app.id, SeriesName::new(Some(&route), label), hour, admission);
         if !is_not_found {
             self.last_series[index] = Some((context, series));
         }
@@ -144,7 +137,7 @@ impl Pass<'_> {
         }
     }
 
-    /// Adds an event to the series of the labels that do not share the series of its route.
+    /// Adds an event to the series of its set of labels, and to those of the labels that are stored apart.
     pub fn add_to_labels(
         &mut self,
         app: &mut OpenApp,

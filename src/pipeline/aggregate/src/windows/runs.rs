@@ -149,9 +149,9 @@ impl<'a> AppEncoder<'a> {
                 write_key(app, breakdown, first, &mut self.key);
                 let key = SeriesKey(&self.key);
                 match breakdown.series.get(first.series()) {
-                    (None, None) => without_series = series,
+                    (None, []) => without_series = series,
                     (Some(_), _) => self.runs.hold_route(key, contents(series, minute)).expect(RECORDED),
-                    (None, Some(_)) => {
+                    (None, _) => {
                         self.runs.add(Bucket::Minutes(hour), key, false, contents(series, minute)).expect(RECORDED);
                     }
                 }
@@ -166,11 +166,9 @@ impl<'a> AppEncoder<'a> {
 }
 
 fn write_key(app: &AppId, breakdown: &Breakdown, cell: CellKey, key: &mut Vec<u8>) {
-    let (route, label) = breakdown.series.get(cell.series());
+    let (route, labels) = breakdown.series.get(cell.series());
     SeriesKey::write(app, route, key);
-    for label in label.into_iter().chain(breakdown.series.region(cell.series())) {
-        SeriesKey::push_label(&label.name, &label.value, key);
-    }
+    key.extend_from_slice(labels);
 }
 
 /// `place` returns the number of a window within the bucket.

@@ -1,9 +1,12 @@
 //! A page of a scan, read from the open cells of a table. Pure.
 
+use super::breakdown::Breakdown;
 use super::cells::{CellKey, WindowKey};
 use super::open_apps::{OpenApp, OpenApps};
-use hourmark_model::domain::SketchConfig;
+use hourmark_model::domain::{Hour, SketchConfig};
+use hourmark_model::segment::SeriesParts;
 use hourmark_scan::{Collector, Cursor, SeriesPage, SeriesSelection, group_name};
+use std::collections::BTreeSet;
 use std::ops::{Bound, RangeBounds};
 
 /// Returns the selected page. It ends between apps: a table is small enough for all groups of one.
@@ -40,34 +43,38 @@ fn add_app(
     window_of: impl Fn(CellKey) -> WindowKey,
     config: &SketchConfig,
 ) {
-    let is_in_time = |key: CellKey| selection.has_hour(key.window().hour());
+    let apart = if selection.labels.is_combined() { find_apart(collector, app, selection) } else { BTreeSet::new() };
+    let is_in_time = |key: CellKey| selection.has_hour(key.window().hour()) && !apart.contains(&key.window().hour());
     let last_group = selection.last_route(&app.id).map(|group| group.as_str().as_bytes());
-    // The group, the window and the index in `rollups` of each cell. A cell can be in two groups.
+    // The group, the window and the index in `rollups` of each cell. A cell can be in several groups.
     let mut grouped = Vec::new();
     let mut rollups = Vec::new();
     for (index, breakdown) in app.breakdowns().enumerate() {
-        let parts = |key: CellKey| breakdown.series.parts(key.series());
-        if selection.needs_breakdowns()
-            && breakdown.keys().any(|key| selection.is_overflow(parts(key)) && is_in_time(key))
-        {
-            collector.note_overflow();
+        if selection.needs_breakdowns() {
+            let is_overflow = by_series(breakdown, |series| selection.is_overflow(series));
+            if breakdown.keys().any(|key| is_overflow(key) && is_in_time(key)) {
+                collector.note_overflow();
+            }
         }
         // The first breakdown alone has all events of the app.
         let is_filtered = selection.is_filtered();
         if last_group.is_none() && (index == 0 || is_filtered) {
-            let is_wanted = |key| (!is_filtered || selection.selects(parts(key))) && is_in_time(key);
+            let is_selected = is_filtered.then(|| by_series(breakdown, |series| selection.selects(series)));
+            let is_wanted = |key| is_selected.as_ref().is_none_or(|is_selected| is_selected(key)) && is_in_time(key);
             for (key, rollup) in breakdown.cells(|key| is_wanted(key).then(|| CellKey::new(window_of(key), 0)), config)
             {
                 collector.add_window(&app.id, None, &key.window().minutes(), &rollup);
             }
         }
         if selection.has_groups() {
-            let groups = |key| selection.groups_of(parts(key)).filter(|group| Some(*group) > last_group);
-            let is_on_page = |key| groups(key).next().is_some() && is_in_time(key);
+            let groups = |series| selection.groups_of(series).filter(|group| Some(*group) > last_group);
+            let has_group = by_series(breakdown, |series| groups(series).next().is_some());
+            let is_on_page = |key| has_group(key) && is_in_time(key);
             let cells =
                 breakdown.cells(|key| is_on_page(key).then(|| CellKey::new(window_of(key), key.series())), config);
             for (key, rollup) in cells {
-                grouped.extend(groups(key).map(|group| (group, key.window(), rollups.len())));
+                let series = breakdown.series.parts(key.series());
+                grouped.extend(groups(series).map(|group| (group, key.window(), rollups.len())));
                 rollups.push(rollup);
             }
         }
@@ -79,4 +86,26 @@ fn add_app(
             collector.add_window(&app.id, Some(&group), &window.minutes(), &rollups[*index]);
         }
     }
+}
+
+/// Notes the hours in which an app has a label of the selected combination apart. Returns all its hours that must be left out.
+fn find_apart(collector: &mut Collector<'_>, app: &OpenApp, selection: &SeriesSelection) -> BTreeSet<Hour> {
+    if let Some(labels) = &app.by_label {
+        let is_apart = by_series(labels, |series| selection.apart_in(series).next().is_some());
+        let apart = labels.keys().filter(|key| is_apart(*key)).map(|key| (key.window().hour(), key.series()));
+        for (hour, series) in BTreeSet::from_iter(apart).into_iter().filter(|(hour, _)| selection.has_hour(*hour)) {
+            for name in selection.apart_in(labels.series.parts(series)) {
+                collector.note_apart(&app.id, hour.day(), name, 1 << (hour.0 - hour.day().0));
+            }
+        }
+    }
+    let mut hours = BTreeSet::from_iter(app.filled_hours());
+    hours.retain(|hour| collector.apart_hours(&app.id, hour.day()) >> (hour.0 - hour.day().0) & 1 == 1);
+    hours
+}
+
+/// Evaluates a condition once for each series, and returns it as a condition on cells.
+fn by_series<'a>(breakdown: &'a Breakdown, holds: impl Fn(SeriesParts<'a>) -> bool) -> impl Fn(CellKey) -> bool {
+    let all = Vec::from_iter((0..breakdown.series.count() as u32).map(|number| holds(breakdown.series.parts(number))));
+    move |key| all[key.series() as usize]
 }

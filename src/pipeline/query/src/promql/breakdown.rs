@@ -1,23 +1,29 @@
 //! The labels of events that a query names for a request metric, and the scans that read them.
 //!
-//! Labels are stored separately, so a series has a label only if the query matches or groups by it. A label that no selected app has
-//! is empty in all series, and can be combined with anything. At most one other label may remain.
+//! A series has a label only if the query matches or groups by it. A label that no selected app has is empty in all series, and is dropped.
+//!
+//! A scan groups by one label, or by the routes. So each combination of the values of the other labels is a scan of its own: a *pass*.
+//!
+//! The events without a label are not stored. They follow from inclusion and exclusion: with the labels `a` and `b`, the events with
+//! neither are all events, minus those with `a`, minus those with `b`, plus those with both.
 
 use super::label_names::stored_name;
-use super::limits::{PromqlError, VERSION_SCANS_MAX};
+use super::limits::{PASSES_MAX, PromqlError};
 use super::series::{EventName, Labels, NameTable, Names};
 use crate::scan::not_stored;
 use hourmark_model::domain::{Label, LabelName, LabelValue};
 use hourmark_scan::{LabelFilter, RouteFilter};
 use promql_parser::label::{MatchOp, Matcher};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The values that some labels have in the selected apps.
+pub type LabelValues = BTreeMap<LabelName, BTreeSet<LabelValue>>;
 
 /// How the events of an app or route are selected and divided by their labels.
 #[derive(Debug, Clone, Default)]
 pub struct Breakdown {
-    /// At most one in the results of [`Breakdown::passes`].
     labels: Vec<NamedLabel>,
-    /// What the scan does with that label.
+    /// What the scan of a pass does with these labels.
     pub filter: LabelFilter,
 }
 
@@ -67,10 +73,8 @@ impl Breakdown {
     /// Returns whether the names of the apps' labels must be read first. That reads every label, so the usual queries avoid it.
     pub fn needs_names(&self, routes: &RouteFilter) -> bool {
         match &self.labels[..] {
-            [] => false,
             [label] if label.stored.is_version() => false,
-            [label] => *routes != RouteFilter::Merged || label.accepts(""),
-            _ => true,
+            labels => labels.iter().any(|label| *routes != RouteFilter::Merged || label.accepts("")),
         }
     }
 
@@ -82,72 +86,79 @@ impl Breakdown {
         can_match
     }
 
-    /// Returns whether each version needs a scan of its own, because the groups of a scan are the routes.
-    pub fn needs_versions(&self, routes: &RouteFilter) -> bool {
-        let is_version = matches!(&self.labels[..], [label] if label.stored.is_version());
-        is_version && self.is_split() && *routes == RouteFilter::Each
+    /// Returns the labels whose values [`Breakdown::passes`] needs: none if one scan can group by all that divide the series.
+    pub fn listed_names(&self, routes: &RouteFilter) -> Vec<LabelName> {
+        let dividing = Vec::from_iter(self.dividing().map(|label| label.stored.clone()));
+        if dividing.len() + usize::from(*routes == RouteFilter::Each) > 1 { dividing } else { Vec::new() }
     }
 
-    /// Returns a copy for each scan. `versions`: those of the apps, if it [needs them](Breakdown::needs_versions).
-    pub fn passes(&self, routes: &RouteFilter, versions: &BTreeSet<LabelValue>) -> Result<Vec<Breakdown>, PromqlError> {
-        let label = match &self.labels[..] {
-            [] => return Ok(vec![self.clone()]),
-            [label] if label.stored.is_version() || *routes == RouteFilter::Merged => label,
-            labels => {
-                let route = (*routes != RouteFilter::Merged).then_some("route");
-                let names: Vec<&str> =
-                    route.into_iter().chain(labels.iter().map(|label| label.name.as_str())).collect();
+    /// Returns a copy for each scan. `values` has those of the [listed names](Breakdown::listed_names).
+    pub fn passes(&self, routes: &RouteFilter, values: &LabelValues) -> Result<Vec<Breakdown>, PromqlError> {
+        if *routes != RouteFilter::Merged && !self.names().all(LabelName::is_version) {
+            let names = Vec::from_iter(self.labels.iter().map(|label| label.name.as_str())).join(" with ");
+            return Err(PromqlError::Execution(format!("route with {names}: {}", not_stored("query").reason)));
+        }
+        let grouped = self.dividing().max_by_key(|label| label.choices(values).len());
+        let grouped = grouped.filter(|_| *routes != RouteFilter::Each).map(|label| &label.stored);
+        let mut passes: Vec<Vec<Label>> = vec![Vec::new()];
+        for label in self.labels.iter().filter(|label| Some(&label.stored) != grouped) {
+            let choices = label.choices(values);
+            if passes.len() * choices.len() > PASSES_MAX {
                 return Err(PromqlError::Execution(format!(
-                    "{}: {}",
-                    names.join(" with "),
-                    not_stored("query").reason
+                    "a selector can read at most {PASSES_MAX} combinations of values besides its routes, or besides the label with \
+                     the most values: select fewer values of {}, fewer apps, or a shorter time range",
+                    label.name.as_str()
                 )));
             }
-        };
-        let one = |value: LabelValue| LabelFilter::One(Label { name: label.stored.clone(), value });
-        let filters: Vec<LabelFilter> = if let Some(value) = label.only_value() {
-            LabelValue::new(value).filter(|_| label.accepts(value)).map(one).into_iter().collect()
-        } else if self.needs_versions(routes) {
-            let has_remainder = label.accepts("");
-            let needed = versions.iter().filter(|version| has_remainder || label.accepts(version.as_str()));
-            let needed: Vec<LabelFilter> = needed.cloned().map(one).collect();
-            if needed.len() > VERSION_SCANS_MAX {
-                return Err(PromqlError::Execution(format!(
-                    "a selector can read all routes of at most {VERSION_SCANS_MAX} versions: select one route, fewer \
-                     versions or apps, or a shorter time range"
-                )));
-            }
-            // The totals come first, so that an event that arrives in between is not taken for one without a version.
-            has_remainder.then_some(LabelFilter::Merged).into_iter().chain(needed).collect()
-        } else {
-            vec![LabelFilter::Each(label.stored.clone())]
-        };
-        Ok(filters.into_iter().map(|filter| Breakdown { labels: self.labels.clone(), filter }).collect())
+            let with = |pass: &[Label], choice: &Option<Label>| pass.iter().chain(choice).cloned().collect();
+            passes = passes.iter().flat_map(|pass| choices.iter().map(move |choice| with(pass, choice))).collect();
+        }
+        let filters = passes.into_iter().map(|selected| LabelFilter::new(selected, grouped.cloned()));
+        Ok(filters.map(|filter| Breakdown { labels: self.labels.clone(), filter }).collect())
     }
 
     /// Returns whether an app or route can have several series.
     pub fn is_split(&self) -> bool {
-        self.labels.first().is_some_and(|label| label.only_value().is_none())
+        self.dividing().next().is_some()
     }
 
-    /// Adds the value of a group or total that the scan has found; `None` if it does not match.
+    /// Returns whether a series has a value of each label that divides its app or route.
+    pub fn is_finest(&self, labels: &Labels) -> bool {
+        self.dividing().all(|label| !labels.get(label.name.as_str()).is_empty())
+    }
+
+    /// Returns whether a series without a label is the difference of scans that combine different labels, and so can lack different hours.
+    pub fn subtracts_passes(&self) -> bool {
+        let is_left_out = |label: &NamedLabel| self.filter.names().all(|name| *name != label.stored);
+        self.labels.len() > 1 && self.labels.iter().any(is_left_out)
+    }
+
+    /// Adds the values of a group or total that the scan has found; `None` if it does not match.
     pub fn labeled(&self, labels: Labels, group: Option<&LabelValue>) -> Option<Labels> {
-        let Some(label) = self.labels.first() else { return Some(labels) };
-        let value = self.value(group).map_or("", LabelValue::as_str);
-        label.accepts(value).then(|| labels.with_event_label(&label.name, value))
+        self.labels.iter().try_fold(labels, |labels, label| label.added_to(labels, self.value(label, group)))
     }
 
-    /// Returns whether the events without the label match, and this group must be subtracted from the total to get them.
-    pub fn subtracts(&self, group: Option<&LabelValue>) -> bool {
-        self.value(group).is_some() && self.required().next().is_none()
+    /// Returns the series in which a group or total counts, each with 1 or -1: its own, and those without some of its labels.
+    pub fn terms(&self, labels: Labels, group: Option<&LabelValue>) -> Vec<(Labels, i32)> {
+        self.labels.iter().fold(vec![(labels, 1)], |terms, label| {
+            let value = self.value(label, group);
+            let split = |(labels, sign): (Labels, i32)| {
+                let without = (!value.is_empty() && label.accepts("")).then(|| (labels.clone(), -sign));
+                label.added_to(labels, value).map(|with| (with, sign)).into_iter().chain(without)
+            };
+            terms.into_iter().flat_map(split).collect()
+        })
     }
 
-    fn value<'a>(&'a self, group: Option<&'a LabelValue>) -> Option<&'a LabelValue> {
-        match &self.filter {
-            LabelFilter::One(label) => Some(&label.value),
-            LabelFilter::Each(_) => group,
-            LabelFilter::Merged | LabelFilter::Names => None,
-        }
+    /// Returns the value that the scan knows of a label; empty if it covers all values, and the events without one.
+    fn value<'a>(&'a self, label: &NamedLabel, group: Option<&'a LabelValue>) -> &'a str {
+        let selected = self.filter.selected().iter().find(|selected| selected.name == label.stored);
+        let group = group.filter(|_| self.filter.group() == Some(&label.stored));
+        selected.map(|selected| &selected.value).or(group).map_or("", LabelValue::as_str)
+    }
+
+    fn dividing(&self) -> impl Iterator<Item = &NamedLabel> {
+        self.labels.iter().filter(|label| label.only_value().is_none())
     }
 
     /// Finds or adds a label; `None` if events cannot have it.
@@ -169,6 +180,24 @@ impl NamedLabel {
     fn only_value(&self) -> Option<&str> {
         let equal = self.matchers.iter().find(|matcher| matcher.op == MatchOp::Equal && !matcher.value.is_empty());
         equal.map(|matcher| matcher.value.as_str())
+    }
+
+    fn added_to(&self, labels: Labels, value: &str) -> Option<Labels> {
+        self.accepts(value).then(|| labels.with_event_label(&self.name, value))
+    }
+
+    /// Returns what its passes select. `None` is all events, from which the others are subtracted.
+    ///
+    /// That comes first, so that an event that arrives in between is not taken for one without the label.
+    fn choices(&self, values: &LabelValues) -> Vec<Option<Label>> {
+        let has_remainder = self.accepts("");
+        let all = match self.only_value() {
+            Some(value) => Vec::from_iter(LabelValue::new(value)),
+            None => values.get(&self.stored).into_iter().flatten().cloned().collect(),
+        };
+        let needed = all.into_iter().filter(|value| has_remainder || self.accepts(value.as_str()));
+        let labels = needed.map(|value| Some(Label { name: self.stored.clone(), value }));
+        has_remainder.then_some(None).into_iter().chain(labels).collect()
     }
 }
 

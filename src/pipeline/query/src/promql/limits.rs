@@ -12,8 +12,9 @@ pub const SELECTORS_MAX: usize = 16;
 /// The labels of events that a query names. Each is a bit in a set of names.
 pub const EVENT_NAMES_MAX: usize = u64::BITS as usize;
 
-/// The versions of which a selector reads all routes. Each is a scan, so this costs as much as two queries with the most selectors.
-pub const VERSION_SCANS_MAX: usize = 2 * SELECTORS_MAX;
+/// The scans of one selector that divides by routes and versions, or by several labels. They cost as much as two queries with the most
+/// selectors.
+pub const PASSES_MAX: usize = 2 * SELECTORS_MAX;
 
 /// The estimated time to compile all regular expressions of a request, in microseconds. It allows `\w{200}`, which is nearly the
 /// largest expression that the parser compiles, or a list of names that fills a whole query.

@@ -39,6 +39,7 @@ mod tests;
 mod zero;
 
 pub use apps::Apps;
+pub use breakdown::LabelValues;
 pub use catalog::{DISTRIBUTION, METRICS};
 pub use columns::{Columns, Steps};
 pub use ends::DataEnd;

@@ -104,27 +104,24 @@ impl Reading {
 
     /// Takes an app or group of a page.
     pub fn add(&mut self, found: &SeriesRollups) -> Result<(), PromqlError> {
-        let (mut labels, mut unlabeled) = match &self.read.requests {
+        let terms = match &self.read.requests {
             _ if !self.read.apps.has(found.app.as_str()) => return Ok(()),
-            Some(requests) => (requests.labels(found), requests.remainder_labels(found)),
-            None => (Some(Labels::default().with(APP, found.app.as_str())), None),
+            Some(requests) => requests.terms(found),
+            None => vec![(Labels::default().with(APP, found.app.as_str()), 1)],
         };
-        if let Some(by) = self.read.merge_by {
-            labels = labels.map(|labels| labels.only(by));
-            unlabeled = unlabeled.map(|labels| labels.only(by));
+        // If the query adds up a label's values and the events without it, the terms cancel each other. The total has these events.
+        let mut signs: BTreeMap<Labels, i32> = BTreeMap::new();
+        for (labels, sign) in terms {
+            *signs.entry(if let Some(by) = self.read.merge_by { labels.only(by) } else { labels }).or_default() += sign;
         }
-        if let Some(unlabeled) = unlabeled {
-            // The total has already brought these events into their group.
-            if labels.as_ref() == Some(&unlabeled) {
-                return Ok(());
+        for (labels, sign) in signs.into_iter().filter(|(_, sign)| *sign != 0) {
+            if sign > 0 && self.is_alone(&labels) {
+                self.add_series(&labels, &found.rollups, &[])?;
+                continue;
             }
-            merge(self.excluded.entry(unlabeled).or_default(), &found.rollups, &self.sketch, &mut self.group_bytes);
+            let groups = if sign > 0 { &mut self.groups } else { &mut self.excluded };
+            merge(groups.entry(labels).or_default(), &found.rollups, &self.sketch, &mut self.group_bytes);
         }
-        let Some(labels) = labels else { return Ok(()) };
-        if self.is_alone(&labels) {
-            return self.add_series(&labels, &found.rollups, &[]);
-        }
-        merge(self.groups.entry(labels).or_default(), &found.rollups, &self.sketch, &mut self.group_bytes);
         self.budget.check(self.groups.len(), self.column_count)
     }
 
@@ -163,8 +160,7 @@ impl Reading {
 
     /// Returns whether no other app, route or value of a label affects the group with these labels.
     fn is_alone(&self, labels: &Labels) -> bool {
-        let is_split = self.read.requests.as_ref().is_some_and(Requests::is_split);
-        (!is_split || labels.has_event_label())
+        self.read.requests.as_ref().is_none_or(|requests| requests.is_finest(labels))
             && self.read.merge_by.is_none_or(|by| by.has(APP) && (by.has(ROUTE) || !reads_each_route(&self.read)))
     }
 

@@ -8,7 +8,7 @@
 //! histogram, `_sum` accepts only `outcome="ok"` or `outcome="error"`, and no status. Lists accept the names with a suffix in `match[]`,
 //! but do not suggest them.
 
-use super::breakdown::{Breakdown, selects_all};
+use super::breakdown::{Breakdown, LabelValues, selects_all};
 use super::label_names::stored_name;
 use super::limits::PromqlError;
 use super::methods::MethodCheck;
@@ -277,21 +277,31 @@ impl Requests {
         self
     }
 
-    /// Returns whether [`Requests::passes`] needs the versions of the apps.
-    pub fn needs_versions(&self) -> bool {
-        self.routes.as_ref().is_some_and(|routes| self.breakdown.needs_versions(routes))
+    /// Returns the labels whose values [`Requests::passes`] needs.
+    pub fn listed_names(&self) -> Vec<LabelName> {
+        self.routes.as_ref().map(|routes| self.breakdown.listed_names(routes)).unwrap_or_default()
     }
 
-    /// Divides it into passes, which are read in order, with one scan each. Fails if its labels are not stored together.
-    pub fn passes(&self, versions: &BTreeSet<LabelValue>) -> Result<Vec<Requests>, PromqlError> {
+    /// Divides it into passes, which are read in order, with one scan each. Fails if its labels are not stored with its routes.
+    pub fn passes(&self, values: &LabelValues) -> Result<Vec<Requests>, PromqlError> {
         let Some(routes) = &self.routes else { return Ok(Vec::new()) };
-        let passes = self.breakdown.passes(routes, versions)?;
+        let passes = self.breakdown.passes(routes, values)?;
         Ok(passes.into_iter().map(|breakdown| Requests { breakdown, ..self.clone() }).collect())
     }
 
     /// Returns whether a label divides each app or route into several series.
     pub(super) fn is_split(&self) -> bool {
         self.breakdown.is_split()
+    }
+
+    /// Returns whether a series has a value of each label that divides its app or route.
+    pub(super) fn is_finest(&self, labels: &Labels) -> bool {
+        self.breakdown.is_finest(labels)
+    }
+
+    /// Returns whether other passes are subtracted from this one, although they combine more labels and can lack more hours.
+    pub fn subtracts_passes(&self) -> bool {
+        self.breakdown.subtracts_passes()
     }
 
     /// Returns whether any series can match.
@@ -357,13 +367,13 @@ impl Requests {
     }
 
     /// Returns the labels of an app or group that the scan has found; `None` if it does not match.
-    pub(super) fn labels(&self, found: &SeriesRollups) -> Option<Labels> {
+    fn labels(&self, found: &SeriesRollups) -> Option<Labels> {
         self.breakdown.labeled(self.built_in_labels(found)?, found.route.as_ref())
     }
 
-    /// Returns the labels of the series without a label from which these events must be subtracted, if there is one.
-    pub(super) fn remainder_labels(&self, found: &SeriesRollups) -> Option<Labels> {
-        if self.breakdown.subtracts(found.route.as_ref()) { self.built_in_labels(found) } else { None }
+    /// Returns the series in which an app or group counts, each with 1 if it is added and -1 if it is subtracted.
+    pub(super) fn terms(&self, found: &SeriesRollups) -> Vec<(Labels, i32)> {
+        self.built_in_labels(found).map(|labels| self.breakdown.terms(labels, found.route.as_ref())).unwrap_or_default()
     }
 
     fn built_in_labels(&self, found: &SeriesRollups) -> Option<Labels> {

@@ -184,7 +184,7 @@ impl Labels {
     }
 
     /// Returns whether it has a label of events.
-    pub(super) fn has_event_label(&self) -> bool {
+    fn has_event_label(&self) -> bool {
         !self.of_events.is_empty()
     }
 

@@ -5,7 +5,7 @@ use super::reader::PartitionReader;
 use super::replica::ReadError;
 use cluster_base::PartitionId;
 use hourmark_model::domain::{AppId, AppKind, Hour};
-use hourmark_scan::{AppFilter, AppSelection, ExemplarSelection, SeriesSelection};
+use hourmark_scan::{ApartHours, AppFilter, AppSelection, ExemplarSelection, SeriesSelection};
 use std::ops::Range;
 
 /// Up to this many apps, reading each by its name is cheaper than a scan of all selected apps.
@@ -27,11 +27,14 @@ pub(crate) struct Marks {
     pub lacks_quarantined: bool,
     /// The apps that may have lost requests. If there are more than [`NAMED_APPS_MAX`], it has only some of them.
     pub lossy_apps: Vec<AppId>,
+    /// The hours that combinations of labels have left out.
+    pub apart: ApartHours,
 }
 
 impl Marks {
     pub fn add(&mut self, other: Marks) {
         self.lacks_quarantined |= other.lacks_quarantined;
+        self.apart.add_all(&other.apart);
         for app in other.lossy_apps {
             if self.lossy_apps.len() <= NAMED_APPS_MAX && !self.lossy_apps.contains(&app) {
                 self.lossy_apps.push(app);
@@ -104,6 +107,6 @@ impl PartitionReader {
             true => self.stored.lossy_apps(partition, &extent.apps, hours, NAMED_APPS_MAX + 1).await?,
             false => Vec::new(),
         };
-        Ok((found, Marks { lacks_quarantined: is_lacking, lossy_apps }))
+        Ok((found, Marks { lacks_quarantined: is_lacking, lossy_apps, ..Marks::default() }))
     }
 }

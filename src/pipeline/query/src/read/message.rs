@@ -16,8 +16,8 @@ use bytes::Bytes;
 use hourmark_model::domain::{AppId, Hour, LabelValue, Quantile};
 use hourmark_model::format::NodeRequest;
 use hourmark_scan::{
-    AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, Forgotten, HourSelection,
-    LinkPage, LinkSelection, SeriesSelection, TimeFilter,
+    ApartHours, AppSelection, EventGap, EventRun, EventSelection, ExemplarList, ExemplarSelection, Forgotten,
+    HourSelection, LinkPage, LinkSelection, SeriesSelection, TimeFilter,
 };
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -148,6 +148,8 @@ pub enum LeaderResponse {
     LinkHours(Vec<LinkPage>),
     /// Contains another encoded response, which may lack lost requests of these apps.
     LacksRequests(Vec<AppId>, Bytes),
+    /// Contains another encoded response, which leaves out these hours of a combination of labels.
+    LeavesOut(ApartHours, Bytes),
 }
 
 /// An hour in a response.

@@ -121,9 +121,8 @@ impl PartitionReader {
             | LeaderRequest::RetiredLinks(never) => match never {},
             LeaderRequest::Times(selection, groups, times, reduction, quantiles) => {
                 let selection = SeriesSelection { groups, times, ..*selection };
-                let respond = if quantiles.is_some() { LeaderResponse::Numbers } else { LeaderResponse::Series };
                 let form = quantiles.map_or(RowForm::Rollups, RowForm::Numbers);
-                self.serve_scan(partition, selection, reduction, form, deadline).await.map(respond)
+                self.serve_scan(partition, selection, reduction, form, deadline).await
             }
         }
     }
@@ -135,11 +134,14 @@ impl PartitionReader {
         reduction: Reduction,
         form: RowForm,
         deadline: Instant,
-    ) -> Result<SeriesResponse, ReadError> {
+    ) -> Result<LeaderResponse, ReadError> {
         let is_table_of_groups =
             matches!(form, RowForm::Numbers(_)) && reduction == Reduction::Apps && selection.has_groups();
         let reduction = if is_table_of_groups { Reduction::Groups } else { reduction };
-        let (page, left_out, _) = self.scan(partition, &selection, &reduction, deadline).await?;
+        let (mut page, left_out, _) = self.scan(partition, &selection, &reduction, deadline).await?;
+        let apart = std::mem::take(&mut page.apart);
+        let respond =
+            if matches!(form, RowForm::Numbers(_)) { LeaderResponse::Numbers } else { LeaderResponse::Series };
         let (through, undivided) = (page.through.clone(), page.undivided);
         // Only series in the order of their names can be left for the next page. A ranking has few.
         let bytes_max = if reduction.keeps_each_series() { RESPONSE_BYTES_MAX } else { usize::MAX };
@@ -153,7 +155,8 @@ impl PartitionReader {
                 RowForm::Numbers(quantiles) => numbers_message::encode(&rollup, quantiles, &sketch, version),
             })
         };
-        Ok(self.workers.run(None, encode).await)
+        let response = respond(self.workers.run(None, encode).await);
+        Ok(if apart.is_empty() { response } else { LeaderResponse::LeavesOut(apart, encode_response(&Ok(response))) })
     }
 
     async fn serve_hours(

@@ -14,6 +14,7 @@ use hourmark_model::domain::{
 };
 use hourmark_model::format::Token;
 use hourmark_scan::{LabelFilter, RouteFilter};
+use std::collections::BTreeSet;
 
 /// The maximum number of quantiles in one query.
 pub(crate) const QUANTILES_MAX: usize = 32;
@@ -42,8 +43,8 @@ pub struct FilterParameters {
     pub route: Option<String>,
     /// `ok` or `error`.
     pub outcome: Option<String>,
-    /// `NAME:VALUE`.
-    pub label: Option<String>,
+    /// Each as `NAME:VALUE`.
+    pub labels: Vec<String>,
 }
 
 /// What the rows of a ranking or an export stand for.
@@ -100,31 +101,35 @@ impl FilterParameters {
     /// Reads `route`, `label` and `outcome`. Rejects a combination that is not stored.
     pub fn parse(&self) -> Result<EventFilter, InvalidParameter> {
         let route = self.route.as_deref().map(parse_route).transpose()?;
-        let label = self.label.as_deref().map(parse_label).transpose()?;
-        if route.is_some() && label.as_ref().is_some_and(|label| !label.name.is_version()) {
+        let labels = parse_labels(self.labels.iter().map(String::as_str))?;
+        if route.is_some() && !labels.iter().all(|label| label.name.is_version()) {
             return Err(not_stored("label"));
         }
-        Ok(EventFilter { route, label, outcome: parse_outcome(self.outcome.as_deref())? })
+        Ok(EventFilter { route, labels, outcome: parse_outcome(self.outcome.as_deref())? })
     }
 }
 
 impl GroupBy {
     /// Reads `group_by`. Rejects a combination with `filter` that is not stored.
     pub fn parse(text: Option<&str>, filter: &EventFilter) -> Result<GroupBy, InvalidParameter> {
-        let selected = filter.label.as_ref().map(|label| &label.name);
+        let mut selected = filter.labels.iter().map(|label| &label.name);
         match text {
             None => Ok(GroupBy::App),
             Some("route") if filter.route.is_some() => {
                 Err(InvalidParameter::new("group_by", "cannot be combined with `route`"))
             }
-            Some("route") if selected.is_none_or(LabelName::is_version) => Ok(GroupBy::Route),
-            Some(text) if text == "route" || text.contains(',') => Err(not_stored("group_by")),
+            Some("route") if selected.all(LabelName::is_version) => Ok(GroupBy::Route),
+            Some("route") => Err(not_stored("group_by")),
+            Some(text) if text.contains(',') => Err(several_groups()),
             Some(text) => {
                 let name: LabelName = text.parse().map_err(|error| InvalidParameter::new("group_by", error))?;
-                if selected == Some(&name) {
-                    return Err(InvalidParameter::new("group_by", "cannot be combined with `label`"));
+                if selected.any(|selected| *selected == name) {
+                    return Err(InvalidParameter::new(
+                        "group_by",
+                        "names the same label as `label`, which selects one value",
+                    ));
                 }
-                if selected.is_some() || (filter.route.is_some() && !name.is_version()) {
+                if filter.route.is_some() && !name.is_version() {
                     return Err(not_stored("group_by"));
                 }
                 Ok(GroupBy::Label(name))
@@ -147,11 +152,27 @@ impl GroupBy {
     }
 }
 
+/// Returns the error for several names in `group_by`.
+pub fn several_groups() -> InvalidParameter {
+    InvalidParameter::new(
+        "group_by",
+        "must be one name: group by one label, and select values of the others with `label`",
+    )
+}
+
+/// Reads each `label`. Returns them ascending by name, and a repeated one once.
+pub fn parse_labels<'a>(texts: impl Iterator<Item = &'a str>) -> Result<Vec<Label>, InvalidParameter> {
+    let labels = Vec::from_iter(texts.map(parse_label).collect::<Result<BTreeSet<_>, _>>()?);
+    let Some([label, _]) = labels.array_windows().find(|[one, next]| one.name == next.name) else { return Ok(labels) };
+    let why = format!("an event has only one value of {:?}: to see several, group by that label", label.name.as_str());
+    Err(InvalidParameter::new("label", why))
+}
+
 /// A value may have commas and colons, so only a standard name after a comma shows that the text is a list of labels.
-pub fn parse_label(text: &str) -> Result<Label, InvalidParameter> {
+fn parse_label(text: &str) -> Result<Label, InvalidParameter> {
     let mut further = text.split(',').skip(1).filter_map(|part| part.split_once(':'));
     if further.any(|(name, _)| LabelName::STANDARD.contains(&name)) {
-        return Err(not_stored("label"));
+        return Err(InvalidParameter::new("label", "must be one label: repeat `label` to require several"));
     }
     text.parse::<Label>().map_err(|error| InvalidParameter::new("label", error))
 }

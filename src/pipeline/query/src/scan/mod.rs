@@ -57,8 +57,8 @@ pub struct Scan {
 pub struct EventFilter {
     /// Only those of this route.
     pub route: Option<Route>,
-    /// Only those with this label.
-    pub label: Option<Label>,
+    /// Only those with all these labels, which have different names.
+    pub labels: Vec<Label>,
     /// Only the successes or only the failures.
     pub outcome: Option<OutcomeKind>,
 }
@@ -66,17 +66,15 @@ pub struct EventFilter {
 impl EventFilter {
     /// Returns whether it selects a route or a label.
     pub fn has_series(&self) -> bool {
-        self.route.is_some() || self.label.is_some()
+        self.route.is_some() || !self.labels.is_empty()
     }
 }
 
-/// Returns the error for a combination of routes and labels that is not stored.
+/// Returns the error for routes together with a label other than the version.
 pub fn not_stored(parameter: &'static str) -> InvalidParameter {
-    let stored = "each label by itself, the route by itself, and the route together with the label `version`. \
-                  To combine others, send both values in one label, or retain events with `hourmark settings \
-                  --event-retention 24h` and run `hourmark events --label NAME:VALUE | hourmark report --group-by NAME`. \
-                  For the label `environment`, `hourmark settings --split-environments on` works too";
-    InvalidParameter::new(parameter, format!("this combination is not stored. The stored ones are: {stored}"))
+    let why = "routes are stored only together with the label `version`, so leave out the route or the other labels. \
+               For the routes of each `environment`, run `hourmark settings --split-environments on`";
+    InvalidParameter::new(parameter, why)
 }
 
 impl Scan {
@@ -95,11 +93,11 @@ impl Scan {
         }
     }
 
-    /// Returns the same scan of only some events.
+    /// Returns the same scan of only some events. It keeps its groups, unless those are the names of labels.
     pub fn filtered(self, filter: &EventFilter) -> Scan {
         Scan {
             routes: filter.route.clone().map_or(self.routes, RouteFilter::One),
-            labels: filter.label.clone().map_or(self.labels, LabelFilter::One),
+            labels: LabelFilter::new(filter.labels.clone(), self.labels.group().cloned()),
             may_be_path: filter.route.is_some(),
             outcome: filter.outcome,
             ..self

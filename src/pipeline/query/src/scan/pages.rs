@@ -2,18 +2,18 @@
 
 use super::accumulator::{Accumulator, Reduction};
 use super::{Scan, SeriesKey, not_stored};
-use crate::error::Error;
+use crate::error::{Error, InvalidParameter};
 use crate::execute::Query;
 use crate::leader::mismatch;
-use crate::read::extent::Extent;
+use crate::read::extent::{Extent, Marks};
 use crate::read::message::{LeaderRequest, LeaderResponse};
 use crate::request::Consistency;
 use crate::response::AsOf;
 use cluster_base::PartitionId;
 use futures::future::{BoxFuture, try_join_all};
 use futures::stream::{self, BoxStream, StreamExt as _, TryStreamExt as _};
-use hourmark_model::domain::{AppId, Hour, Minute, slot_of};
-use hourmark_scan::{AppFilter, Cursor, RouteFilter, SeriesSelection, Spans};
+use hourmark_model::domain::{AppId, Hour, LabelValue, Minute, slot_of};
+use hourmark_scan::{ApartHours, AppFilter, Cursor, RouteFilter, SeriesSelection, Spans};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
@@ -274,6 +274,28 @@ impl Query {
         })
     }
 
+    /// Reads a scan only to find the hours that its combination of labels leaves out, for [`Query::lacks`].
+    pub async fn find_apart(&self, scan: &Scan, consistency: &Consistency) -> Result<(), Error> {
+        let hours = scan.periods.hours();
+        if !scan.labels.is_combined() || hours.is_empty() {
+            return Ok(());
+        }
+        let periods = Spans(vec![Minute::of(hours.start)..Minute::of(hours.end)]);
+        let groups = BTreeSet::from([LabelValue::other()]);
+        let whole = Scan { periods, groups, reduction: Reduction::Totals, ..scan.clone() };
+        self.pages(whole, consistency).await?.try_for_each(|_| std::future::ready(Ok(()))).await
+    }
+
+    /// Rejects a query with several labels while a node cannot read it.
+    pub(crate) fn check_can_combine(&self, label_count: usize) -> Result<(), InvalidParameter> {
+        let why = "labels can be combined once all nodes are upgraded; `hourmark status` shows their versions";
+        if label_count < 2 || self.conditions().is_upgraded() {
+            Ok(())
+        } else {
+            Err(InvalidParameter::new("label", why))
+        }
+    }
+
     /// Returns the partitions that can have these apps.
     pub(crate) fn partitions_with(&self, apps: &AppFilter) -> Vec<PartitionId> {
         if apps.is_prefix { self.all_partitions() } else { vec![self.partition_of(slot_of(&apps.text))] }
@@ -289,6 +311,7 @@ impl Query {
         if !scan.labels.is_stored_with(&scan.routes) {
             return Err(not_stored("label").into());
         }
+        self.check_can_combine(scan.labels.names().count())?;
         let routes = self.resolve_routes(&scan, consistency).await?;
         let Scan { apps, labels, groups, outcome, periods, times, reduction, .. } = scan;
         let parts = apps
@@ -322,6 +345,7 @@ impl Query {
                     labels: labels.clone(),
                     groups: groups.iter().cloned().collect(),
                     times: times.clone(),
+                    apart: ApartHours::default(),
                 };
                 divided.push(Part { partition, selection, first_place });
             }
@@ -377,7 +401,9 @@ impl Query {
         let deadline = Instant::now() + self.settings().read_timeout;
         if is_local {
             let read = Box::pin(self.inner.local.scan(partition, selection, reduction, deadline));
-            let (page, left_out, at) = self.read_local(partition, Extent::of_scan(selection), read, |_| true).await?;
+            let (mut page, left_out, at) =
+                self.read_local(partition, Extent::of_scan(selection), read, |_| true).await?;
+            self.note(Marks { apart: std::mem::take(&mut page.apart), ..Marks::default() });
             let undivided = page.undivided;
             let through = page.through.clone();
             let (selection, reduction, sketch) = (selection.clone(), reduction.clone(), self.settings().sketch.clone());

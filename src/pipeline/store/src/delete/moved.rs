@@ -3,7 +3,7 @@
 //! A copy never [counts in the app](Chunk::counts_in_app). The original cell continues to count there, because a concurrent merge may
 //! already have added the original to the app's own minutes.
 
-use hourmark_model::domain::{CallSite, Erased, ErasedSeries, SketchConfig};
+use hourmark_model::domain::{CallSite, Erased, ErasedSeries, LabelName, SketchConfig};
 use hourmark_model::format::Error;
 use hourmark_model::segment::{
     Bucket, CellSum, Checksum, Checksummer, Chunk, Decoder, Entries, Merger, SeriesKey, WindowSet,
@@ -37,17 +37,20 @@ impl<'a> MovedCells<'a> {
         let mut copy = Vec::new();
         chunk.copy_apart(&mut copy);
         self.entries.push(SeriesKey(&new_key), Chunk(&copy), !windows);
-        if matches!(self.bucket, Bucket::Day(_)) && !self.is_counted_with_target(key) {
+        if matches!(self.bucket, Bucket::Day(_)) && !self.is_counted_elsewhere(key) {
             self.hours |= chunk.windows()? & windows;
             Decoder::default().decode(chunk, windows, |_, cell| self.sum.add(cell, self.sketch))?;
         }
         checksummer.of(self.bucket, key, Chunk(&copy), windows)
     }
 
-    /// Returns whether a series is a call site whose calls are also erased in the series of their target.
-    fn is_counted_with_target(&self, key: SeriesKey<'_>) -> bool {
-        let site = key.parts().label.and_then(|(name, value)| CallSite::of_label(name, value));
+    /// Returns whether the events of a series are also erased in another: those of a call site in the series of their target, and the
+    /// version of a set in the series of that version.
+    fn is_counted_elsewhere(&self, key: SeriesKey<'_>) -> bool {
+        let parts = key.parts();
+        let site = parts.labels().find_map(|(name, value)| CallSite::of_label(name, value));
         site.is_some_and(|site| CallSite { route: site.route, ..site.after_erasing(self.erased) } != site)
+            || (parts.is_set && self.erased.label_name() == Some(LabelName::VERSION))
     }
 
     /// Adds the merged copies to `out`.

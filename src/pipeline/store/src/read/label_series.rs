@@ -1,15 +1,16 @@
-//! Visits the series of a label whose keys have no common prefix, for a scan that ignores routes. All calls block.
+//! Visits the series of a label whose keys do not begin with it: sets, and the routes of a version. All calls block.
 //!
 //! A version shares the series of each route, so an app with 400 routes and 25 deploys a day has 10,000 such series in a day. The page of
 //! an app reads them a dozen times at each refresh. They are therefore added up by version once for each segment.
 
+use super::key_ranges::{self, Scattered};
 use super::memo::{Memo, Request};
 use crate::error::Error;
 use crate::segments::cursor::{Cursor, Visit};
 use bytes::Bytes;
-use hourmark_model::domain::{AppId, LabelName, SketchConfig};
+use hourmark_model::domain::{AppId, LabelName, SketchConfig, is_companion};
 use hourmark_model::segment::{ALL_WINDOWS, Bucket, Chunk, Entries, Merger, SeriesKey, WindowSet};
-use hourmark_scan::{LabelFilter, SeriesSelection};
+use hourmark_scan::SeriesSelection;
 
 /// Chunks are added up whenever this many bytes of them have gathered. Tests use a lower value, because they have little data.
 const WAITING_BYTES_MAX: usize = if cfg!(test) { 256 } else { 1 << 20 };
@@ -17,12 +18,12 @@ const WAITING_BYTES_MAX: usize = if cfg!(test) { 256 } else { 1 << 20 };
 /// The key without a route, and the chunk, of each value of a label.
 type Sums = Vec<(Bytes, Bytes)>;
 
-/// Calls `each` with chunks that add up to the selected label of an app, or to all its labels. Their keys may lack the route, and other
-/// series of the app may be visited too.
+/// Calls `each` with chunks that add up to some scattered series of an app. Their keys may lack the route, and other series of the app may
+/// be visited too.
 pub fn visit(
     cursors: &mut [Cursor],
     (bucket, windows): (Bucket, WindowSet),
-    app: &AppId,
+    (app, scattered): (&AppId, Scattered<'_>),
     selection: &SeriesSelection,
     sketch: &SketchConfig,
     each: &mut Visit<'_>,
@@ -30,17 +31,22 @@ pub fn visit(
     if windows == 0 {
         return Ok(());
     }
-    let name = selection.labels.name();
-    let is_in_routes = name.is_none_or(|name| name.as_str() == LabelName::per_route(app.as_str()));
     let routes = SeriesKey::routes_prefix(app);
-    let mut others = SeriesKey::encode(app, None);
-    if let Some(name) = name.filter(|name| name.as_str() != LabelName::REGION) {
-        SeriesKey::push_name(name, &mut others);
-    }
-    let others_from = SeriesKey::routes_end(app).max(others.clone());
+    // The ranges without a route, each as its first key and the prefix of all its keys.
+    let (is_in_routes, others) = match scattered {
+        Scattered::All => (true, vec![(SeriesKey::routes_end(app), SeriesKey::encode(app, None))]),
+        Scattered::Of(name) if name.as_str() == LabelName::per_route(app.as_str()) => (true, Vec::new()),
+        Scattered::Of(name) => {
+            let mut sets = SeriesKey::encode(app, None);
+            SeriesKey::push_set(&mut sets);
+            let sets = (!is_companion(app.as_str())).then_some(sets);
+            let prefixes = sets.into_iter().chain(key_ranges::of_appended(app, name));
+            (false, prefixes.map(|prefix| (prefix.clone(), prefix)).collect())
+        }
+    };
     // Adding up decodes all windows and values, which a scan of a few of them should not pay for.
     let reads_most =
-        !matches!(selection.labels, LabelFilter::One(_)) && 2 * windows.count_ones() >= bucket.windows().count_ones();
+        selection.labels.selected().is_empty() && 2 * windows.count_ones() >= bucket.windows().count_ones();
 
     for cursor in cursors {
         if is_in_routes {
@@ -59,7 +65,9 @@ pub fn visit(
                 None => cursor.visit(windows, &routes, |key, _| key.0.starts_with(&routes), each)?,
             }
         }
-        cursor.visit(windows, &others_from, |key, _| key.0.starts_with(&others), each)?;
+        for (from, prefix) in &others {
+            cursor.visit(windows, from, |key, _| key.0.starts_with(prefix), each)?;
+        }
     }
     Ok(())
 }

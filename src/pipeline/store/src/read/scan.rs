@@ -10,10 +10,10 @@ use crate::rows::series::Series;
 use crate::rows::{keys, prefix_end};
 use crate::segments::cursor::Cursors;
 use crate::state::recent::Recent;
-use hourmark_model::domain::{AppId, Hour, Label, Route};
+use hourmark_model::domain::{AppId, Hour, Route};
 use hourmark_model::format::StoredRollup;
 use hourmark_model::segment::{Bucket, SeriesKey, WindowSet};
-use hourmark_scan::{Cursor, LeftOut, SeriesPage, SeriesSelection, Shortlist, StoredSeries};
+use hourmark_scan::{Cursor, DayLabels, LeftOut, SeriesPage, SeriesSelection, Shortlist, StoredSeries};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -36,15 +36,12 @@ impl Reader {
 
     /// Returns the routes of an app that have rollups on the UTC day that begins with `day`.
     pub fn routes(&self, app: &AppId, day: Hour) -> Result<Vec<Route>, Error> {
-        Ok(self
-            .names_in_day(&SeriesKey::routes_prefix(app), day, |key| Vec::from_iter(key.route()))?
-            .into_keys()
-            .collect())
+        Ok(self.names_in_day(&SeriesKey::routes_prefix(app), day, |key| key.route())?.into_keys().collect())
     }
 
-    /// Returns the labels that an app has on the UTC day that begins with `day`, each with its hours.
-    pub fn stored_labels(&self, app: &AppId, day: Hour) -> Result<BTreeMap<Label, WindowSet>, Error> {
-        self.names_in_day(&SeriesKey::encode(app, None), day, |key| key.other_labels().collect())
+    /// Returns the labels that an app has on the UTC day that begins with `day`.
+    pub fn stored_labels(&self, app: &AppId, day: Hour) -> Result<DayLabels, Error> {
+        self.names_in_day(&SeriesKey::encode(app, None), day, |key| Some(key.labels().1.to_vec()))
     }
 
     /// Returns a page of a scan of groups, for a ranking or for a list.
@@ -78,7 +75,7 @@ impl Reader {
         &self,
         prefix: &[u8],
         day: Hour,
-        names_of: fn(SeriesKey<'_>) -> Vec<T>,
+        name_of: fn(SeriesKey<'_>) -> Option<T>,
     ) -> Result<BTreeMap<T, WindowSet>, Error> {
         let bucket = Bucket::Day(day);
         let (_, names) = self.consistently(
@@ -87,7 +84,7 @@ impl Reader {
                 let mut names = BTreeMap::new();
                 cursors.visit_prefix((bucket, bucket.windows()), prefix, &mut |key, chunk, windows| {
                     let hours = chunk.windows()? & windows;
-                    for name in names_of(key).into_iter().filter(|_| hours != 0) {
+                    if let Some(name) = name_of(key).filter(|_| hours != 0) {
                         *names.entry(name).or_default() |= hours;
                     }
                     Ok(())

@@ -1,102 +1,139 @@
-//! Adds up groups whose series are scattered among the keys of an app, such as its versions, in one pass over the segments. Pure.
+//! Gathers the groups whose series are scattered among the keys of an app, such as its versions, in one pass over the segments. Pure.
 //!
-//! An old app has thousands of versions, each with events on a few days. Each group therefore has only the rollups that it needs, and all
-//! groups share one set of accumulators. If the rollups exceed a page, the last groups are left to the next page.
+//! It keeps their chunks, so that a page decodes only the groups that it has room for. If the chunks take too much memory, they are added
+//! up early. An old app has thousands of versions, each with events on a few days, so each group has only the rollups that it needs. If
+//! the rollups exceed a page, the last groups are left to the next page.
 
 use super::slices::Slices;
 use hourmark_model::domain::{Minute, Rollup, SketchConfig};
 use hourmark_model::format::Error;
 use hourmark_model::segment::{Bucket, Chunk, WindowSet};
-use hourmark_scan::SeriesSelection;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::ops::Range;
 
-/// Chunks are buffered until their bucket ends or the buffer has this size, so that the chunks of one group are added up together.
-const WAITING_BYTES_MAX: usize = if cfg!(test) { 256 } else { 1 << 20 };
+/// The bytes of chunks that a page decodes before it is full. Tests use a lower value, because they have little data.
+const WAITING_BYTES_MAX: usize = if cfg!(test) { 256 } else { 4 << 20 };
 
 /// The rollups from a group's minutes and the rollups from its hours, each by the start of their slice.
-type Sums = [BTreeMap<Minute, Rollup>; 2];
+#[derive(Default)]
+pub struct Sums(pub [BTreeMap<Minute, Rollup>; 2]);
+
+/// A chunk of this bucket cannot be decoded.
+pub type Damage = (Bucket, Error);
 
 /// The first groups of an app.
 pub struct ScatteredGroups<'a> {
-    /// The rollups so far, by group.
-    pub sums: BTreeMap<Vec<u8>, Sums>,
+    groups: BTreeMap<Vec<u8>, Group>,
     /// The first group that is left to the next page.
-    pub end: Option<Vec<u8>>,
+    end: Option<Vec<u8>>,
     rollup_count: usize,
     rollups_max: usize,
-    /// For each group, where its chunks are in `waiting_bytes`.
-    waiting: BTreeMap<Vec<u8>, Vec<(Range<usize>, WindowSet)>>,
     waiting_bytes: Vec<u8>,
-    slices: Slices,
     sketch: &'a SketchConfig,
+}
+
+#[derive(Default)]
+struct Group {
+    /// Where its chunks are in `waiting_bytes`.
+    waiting: Vec<(Bucket, Range<usize>, WindowSet)>,
+    sums: Sums,
+}
+
+impl Sums {
+    /// Returns the number of its rollups.
+    pub fn count(&self) -> usize {
+        self.0.iter().map(BTreeMap::len).sum()
+    }
+
+    /// Adds the slices of minutes and of hours, and empties them.
+    pub fn drain(&mut self, slices: &mut [Slices; 2], sketch: &SketchConfig) {
+        for (sums, slices) in self.0.iter_mut().zip(slices) {
+            for (start, rollup) in slices.drain(sketch) {
+                match sums.entry(start) {
+                    Entry::Occupied(mut sum) => sum.get_mut().merge_whole(&rollup, sketch),
+                    Entry::Vacant(place) => drop(place.insert(rollup)),
+                }
+            }
+        }
+    }
 }
 
 impl<'a> ScatteredGroups<'a> {
     /// Begins without groups. At least one group is always kept, even if it has more than `rollups_max` rollups.
-    pub fn new(selection: &SeriesSelection, rollups_max: usize, sketch: &'a SketchConfig) -> ScatteredGroups<'a> {
-        ScatteredGroups {
-            sums: BTreeMap::new(),
-            end: None,
-            rollup_count: 0,
-            rollups_max,
-            waiting: BTreeMap::new(),
-            waiting_bytes: Vec::new(),
-            slices: Slices::new(selection),
-            sketch,
-        }
+    pub fn new(rollups_max: usize, sketch: &'a SketchConfig) -> ScatteredGroups<'a> {
+        let groups = BTreeMap::new();
+        ScatteredGroups { groups, end: None, rollup_count: 0, rollups_max, waiting_bytes: Vec::new(), sketch }
     }
 
-    /// Adds some windows of a chunk. [`ScatteredGroups::flush`] must follow the last chunk of each bucket.
-    pub fn add(&mut self, bucket: Bucket, group: &[u8], chunk: Chunk<'_>, windows: WindowSet) -> Result<(), Error> {
-        if !self.is_on_page(group) || chunk.windows()? & windows == 0 {
+    /// Keeps some windows of a chunk. `slices` must be empty, and are left so.
+    pub fn add(
+        &mut self,
+        group: &[u8],
+        (bucket, chunk, windows): (Bucket, Chunk<'_>, WindowSet),
+        slices: &mut [Slices; 2],
+    ) -> Result<(), Damage> {
+        if !self.is_on_page(group) {
             return Ok(());
         }
         let start = self.waiting_bytes.len();
         self.waiting_bytes.extend_from_slice(chunk.0);
-        let chunk = (start..self.waiting_bytes.len(), windows);
-        match self.waiting.get_mut(group) {
-            Some(chunks) => chunks.push(chunk),
-            None => drop(self.waiting.insert(group.to_vec(), vec![chunk])),
+        let chunk = (bucket, start..self.waiting_bytes.len(), windows);
+        match self.groups.get_mut(group) {
+            Some(known) => known.waiting.push(chunk),
+            None => drop(self.groups.insert(group.to_vec(), Group { waiting: vec![chunk], ..Group::default() })),
         }
-        if self.waiting_bytes.len() >= WAITING_BYTES_MAX { self.flush(bucket) } else { Ok(()) }
+        if self.waiting_bytes.len() >= WAITING_BYTES_MAX { self.add_up(slices) } else { Ok(()) }
     }
 
-    /// Adds up the buffered chunks, which must all belong to this bucket.
-    pub fn flush(&mut self, bucket: Bucket) -> Result<(), Error> {
-        for (group, chunks) in std::mem::take(&mut self.waiting) {
-            if !self.is_on_page(&group) {
-                break;
+    /// Returns the first group that has not been taken.
+    pub fn first(&self) -> Option<&[u8]> {
+        self.groups.first_key_value().map(|(name, _)| name.as_slice())
+    }
+
+    /// Returns whether it has all chunks of this group.
+    pub fn is_on_page(&self, group: &[u8]) -> bool {
+        self.end.as_deref().is_none_or(|end| group < end)
+    }
+
+    /// Returns whether any group has not been taken, on this page or on a later one.
+    pub fn has_more(&self) -> bool {
+        !self.groups.is_empty() || self.end.is_some()
+    }
+
+    /// Removes a group. Adds its waiting chunks to `slices`, and returns the sums of its other chunks.
+    pub fn take(&mut self, name: &[u8], slices: &mut [Slices; 2]) -> Result<Sums, Damage> {
+        let mut group = self.groups.remove(name).unwrap_or_default();
+        group.decode(&self.waiting_bytes, slices, self.sketch)?;
+        Ok(group.sums)
+    }
+
+    fn add_up(&mut self, slices: &mut [Slices; 2]) -> Result<(), Damage> {
+        let mut later = std::mem::take(&mut self.groups);
+        while let Some((name, mut group)) = later.pop_first() {
+            self.rollup_count -= group.sums.count();
+            group.decode(&self.waiting_bytes, slices, self.sketch)?;
+            group.sums.drain(slices, self.sketch);
+            self.rollup_count += group.sums.count();
+            self.groups.insert(name, group);
+            while self.rollup_count > self.rollups_max && self.groups.len() + later.len() > 1 {
+                let (name, group) =
+                    later.pop_last().or_else(|| self.groups.pop_last()).expect("there are several groups");
+                self.rollup_count -= group.sums.count();
+                self.end = Some(name);
             }
-            for (range, windows) in chunks {
-                self.slices.add(bucket, Chunk(&self.waiting_bytes[range]), windows, self.sketch)?;
-            }
-            let sums = &mut self.sums.entry(group).or_default()[usize::from(matches!(bucket, Bucket::Day(_)))];
-            for (start, rollup) in self.slices.drain(self.sketch) {
-                match sums.entry(start) {
-                    Entry::Occupied(mut sum) => sum.get_mut().merge_whole(&rollup, self.sketch),
-                    Entry::Vacant(place) => {
-                        place.insert(rollup);
-                        self.rollup_count += 1;
-                    }
-                }
-            }
-            self.shrink_to_page();
         }
         self.waiting_bytes.clear();
         Ok(())
     }
+}
 
-    fn is_on_page(&self, group: &[u8]) -> bool {
-        self.end.as_deref().is_none_or(|end| group < end)
-    }
-
-    fn shrink_to_page(&mut self) {
-        while self.rollup_count > self.rollups_max && self.sums.len() > 1 {
-            let (group, [minutes, hours]) = self.sums.pop_last().expect("there are several groups");
-            self.rollup_count -= minutes.len() + hours.len();
-            self.end = Some(group);
-        }
+impl Group {
+    /// Moves its waiting chunks into `slices`.
+    fn decode(&mut self, bytes: &[u8], slices: &mut [Slices; 2], sketch: &SketchConfig) -> Result<(), Damage> {
+        self.waiting.drain(..).try_for_each(|(bucket, range, windows)| {
+            let slices = Slices::of_bucket(slices, bucket);
+            slices.add(bucket, Chunk(&bytes[range]), windows, sketch).map_err(|error| (bucket, error))
+        })
     }
 }

@@ -46,6 +46,11 @@ impl Slices {
         Slices { starts, places: BTreeMap::new(), sums, decoder: Decoder::default() }
     }
 
+    /// Returns those of the slices of minutes and of hours that the cells of a bucket count in.
+    pub fn of_bucket(both: &mut [Slices; 2], bucket: Bucket) -> &mut Slices {
+        &mut both[usize::from(matches!(bucket, Bucket::Day(_)))]
+    }
+
     /// Adds some windows of a chunk. An hour counts in the slice of its first minute.
     #[inline]
     pub fn add(

@@ -66,7 +66,7 @@ fn add_exemplars(world: &mut World, added: &[Event], new_writer: fn() -> PageWri
 fn lists(replica: &Replica) -> Vec<ExemplarList> {
     let list = |app, kind, route| {
         let period = minute(0)..minute(120);
-        let selection = ExemplarSelection { app: name(app), kind, period, route, label: None, limit: 1000 };
+        let selection = ExemplarSelection { app: name(app), kind, period, route, labels: Vec::new(), limit: 1000 };
         replica.state.reader().exemplars(&selection, OpenExemplars::new()).unwrap().0
     };
     let of_app = |app| ExemplarKind::ALL.map(|kind| [list(app, kind, None), list(app, kind, route(2))]);

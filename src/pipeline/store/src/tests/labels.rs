@@ -29,6 +29,57 @@ struct Event {
     labels: BTreeMap<&'static str, &'static str>,
 }
 
+/// How an event's labels are stored.
+#[derive(PartialEq)]
+enum Form {
+    Set,
+    /// A set of all but the instance.
+    InstanceApart,
+    /// As in 0.8.0, which has appended the region to the instance.
+    RegionAppended,
+    AllApart,
+}
+
+impl Event {
+    /// The first two hours have only sets, so that combinations find events.
+    fn form(&self) -> Form {
+        match (self.minute / 60, self.value % 4) {
+            (2, 0) => Form::InstanceApart,
+            (3, 1) => Form::RegionAppended,
+            (3, 2) => Form::AllApart,
+            _ => Form::Set,
+        }
+    }
+
+    /// Returns the names in each of its series without a route and apart from a set.
+    fn series_apart(&self) -> Vec<Vec<&'static str>> {
+        let all = match self.form() {
+            Form::Set => vec![],
+            Form::InstanceApart => vec![vec!["instance"]],
+            Form::RegionAppended => vec![vec!["instance", "region"], vec!["zone"]],
+            Form::AllApart => vec![vec!["instance"], vec!["region"], vec!["zone"]],
+        };
+        let own = all
+            .into_iter()
+            .map(|names| Vec::from_iter(names.into_iter().filter(|name| self.labels.contains_key(name))));
+        own.filter(|names| !names.is_empty()).collect()
+    }
+
+    /// Returns the labels of a combination that it matches in a series without the others.
+    fn apart_from<'a>(&self, labels: &'a LabelFilter) -> Vec<&'a str> {
+        let named = Vec::from_iter(labels.names().map(|name| name.as_str()));
+        let differs = |name: &str| {
+            labels
+                .selected()
+                .iter()
+                .any(|label| label.name.as_str() == name && label.value.as_str() != self.labels[name])
+        };
+        let apart = self.series_apart().into_iter().filter(|names| !named.iter().all(|name| names.contains(name)));
+        let apart = Vec::from_iter(apart.flatten().filter(|name| !differs(name)));
+        named.into_iter().filter(|name| apart.contains(name)).collect()
+    }
+}
+
 struct World {
     log: Log,
     /// Only the second one flushes and restarts.
@@ -114,6 +165,17 @@ impl World {
             filters.push(LabelFilter::Each(name.parse().unwrap()));
             filters.push(LabelFilter::One(Label::new(name, "a").unwrap()));
         }
+        for (selected, group) in [
+            ("instance region", ""),
+            ("region version zone", ""),
+            ("version", "instance"),
+            ("zone", "version"),
+            ("region", "instance"),
+            ("instance", "region"),
+        ] {
+            let selected = selected.split(' ').map(|name| Label::new(name, "a").unwrap());
+            filters.push(LabelFilter::new(selected.collect(), group.parse().ok()));
+        }
         for routes in
             [RouteFilter::Merged, RouteFilter::Each, RouteFilter::Any, RouteFilter::One(Route::new("a").unwrap())]
         {
@@ -141,10 +203,17 @@ impl World {
     fn compare(&self, replica: &Replica, mut selection: SeriesSelection) {
         let mut expected: BTreeMap<_, Rollup> = BTreeMap::new();
         let mut expects_overflow = false;
-        for event in self.events.iter().filter(|event| selection.apps.has(name(event.app).as_str())) {
+        let events = self.events.iter().filter(|event| selection.apps.has(name(event.app).as_str()));
+        let mut expected_apart = BTreeSet::new();
+        for event in events.clone() {
+            let place = |label: &str| (name(event.app), minute(event.minute).hour(), label.to_owned());
+            expected_apart.extend(event.apart_from(&selection.labels).into_iter().map(place));
+        }
+        let left_out = BTreeSet::from_iter(expected_apart.iter().map(|(app, hour, _)| (app.clone(), *hour)));
+        for event in events.filter(|event| !left_out.contains(&(name(event.app), minute(event.minute).hour()))) {
             let is_other = |name: &str| event.labels.get(name) == Some(&Route::OTHER);
             expects_overflow |= selection.routes != RouteFilter::Merged && is_other("route");
-            expects_overflow |= selection.labels.name().is_some_and(|name| is_other(name.as_str()));
+            expects_overflow |= selection.labels.names().any(|name| is_other(name.as_str()));
             let periods = selection.periods.0.iter().enumerate();
             for (place, _) in periods.filter(|(_, period)| period.contains(&minute(event.minute))) {
                 for group in groups(event, &selection) {
@@ -154,10 +223,12 @@ impl World {
         }
         let mut found = Vec::new();
         let mut has_overflow = false;
+        let mut apart = BTreeSet::new();
         loop {
             let page = replica.state.reader().series(&selection).unwrap().page;
             assert_eq!(page.undivided, None);
             has_overflow |= page.has_overflow;
+            apart.extend(page.apart.hours().map(|(app, label, hour)| (app.clone(), hour, label.to_string())));
             for series in page.series {
                 let key = |place| (series.app.clone(), series.route.clone(), place);
                 found.extend(series.rollups.iter().map(|(place, rollup)| (key(*place), rollup.clone())));
@@ -165,7 +236,12 @@ impl World {
             let Some(through) = page.through else { break };
             selection.after = Some(through);
         }
-        assert_eq!((found, has_overflow), (Vec::from_iter(expected), expects_overflow), "{selection:?}");
+        assert_eq!((found, apart), (Vec::from_iter(expected), expected_apart), "{selection:?}");
+        // A combination need not notice the `(other)` of events that lack one of its other labels.
+        assert!(
+            has_overflow == expects_overflow || (expects_overflow && selection.labels.is_combined()),
+            "{selection:?}"
+        );
     }
 }
 
@@ -174,13 +250,13 @@ fn groups(event: &Event, selection: &SeriesSelection) -> Vec<Option<Route>> {
     let value_of = |name: &str| event.labels.get(name).copied();
     if (selection.routes == RouteFilter::Any && value_of("route").is_none())
         || selection.route().is_some_and(|route| value_of("route") != Some(route.as_str()))
-        || selection.label().is_some_and(|label| value_of(label.name.as_str()) != Some(label.value.as_str()))
+        || selection.labels.selected().iter().any(|label| value_of(label.name.as_str()) != Some(label.value.as_str()))
     {
         return Vec::new();
     }
     let groups: Vec<&str> = match &selection.labels {
         LabelFilter::Names => event.labels.keys().copied().filter(|name| *name != "route").collect(),
-        LabelFilter::Each(name) => Vec::from_iter(value_of(name.as_str())),
+        LabelFilter::Each(name) | LabelFilter::Combined(_, Some(name)) => Vec::from_iter(value_of(name.as_str())),
         _ => Vec::from_iter(value_of("route").filter(|_| selection.routes == RouteFilter::Each)),
     };
     let is_needed =
@@ -192,27 +268,31 @@ fn runs(added: &[Event]) -> Runs {
     let mut all: BTreeMap<_, BTreeMap<u32, Rollup>> = BTreeMap::new();
     for event in added {
         let route = event.labels.get("route").copied().and_then(Route::new);
-        let labels = event.labels.iter().filter_map(|(name, value)| Label::new(name, value).ok());
-        let (mut paired, mut apart): (Vec<_>, Vec<_>) =
-            labels.partition(|label| route.is_some() && label.name.is_version());
-        // Some regions share the series of their instance, and others have their own.
-        let shares = event.labels.contains_key("instance") && event.value % 3 != 0;
-        let region = apart.extract_if(.., |label| shares && label.name.as_str() == "region").next();
-        for (route, label) in apart.into_iter().map(|label| (None, Some(label))).chain([(route, paired.pop())]) {
-            let follows_routes = route.is_none() && label.is_some();
-            let region =
-                region.clone().filter(|_| label.as_ref().is_some_and(|label| label.name.as_str() == "instance"));
-            let minutes = all.entry((event.app, follows_routes, route, label, region)).or_default();
-            record(minutes.entry(event.minute).or_default(), event.value);
+        let key_of = |route: Option<&Route>, is_set: bool, names: &[&str]| {
+            let mut key = segment::SeriesKey::encode(&name(event.app), route);
+            if is_set {
+                segment::SeriesKey::push_set(&mut key);
+            }
+            let labels = names.iter().filter_map(|name| Some((name, event.labels.get(name)?)));
+            labels.for_each(|(name, value)| segment::SeriesKey::push_label(name, value, &mut key));
+            key
+        };
+        let mut keys = BTreeSet::from([key_of(route.as_ref(), false, &["version"])]);
+        keys.extend(route.is_none().then(|| key_of(None, false, &[])));
+        keys.extend(event.series_apart().iter().map(|names| key_of(None, false, names)));
+        let joined = match event.form() {
+            Form::Set => &NAMES[1..],
+            Form::InstanceApart => &NAMES[2..],
+            Form::RegionAppended | Form::AllApart => &[],
+        };
+        let has_set = joined.iter().any(|name| *name != "version" && event.labels.contains_key(name));
+        keys.extend(has_set.then(|| key_of(None, true, joined)));
+        for key in keys {
+            record(all.entry(key).or_default().entry(event.minute).or_default(), event.value);
         }
     }
     let mut writer = RunsWriter::new(&SKETCH);
-    for ((app, _, route, label, region), minutes) in all {
-        let mut key = segment::SeriesKey::encode(&name(app), route.as_ref());
-        label
-            .iter()
-            .chain(&region)
-            .for_each(|label| segment::SeriesKey::push_label(&label.name, &label.value, &mut key));
+    for (key, minutes) in all {
         let cells = minutes.iter().map(|(at, rollup)| (minute(*at).hour(), Some(minute(*at).place()), rollup));
         writer.add_rollups(segment::SeriesKey(&key), &Vec::from_iter(cells)).unwrap();
     }

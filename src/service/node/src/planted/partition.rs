@@ -5,12 +5,10 @@ use bytes::Bytes;
 use cluster::planted::has;
 use cluster::{Committed, Offset, ReaderPosition, Term};
 use hourmark_aggregate::{Partition, ProposeError};
-use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, Label, MinuteRetention, Route, Selection, Window};
+use hourmark_model::domain::{Acceptance, AppId, Expiry, Hour, MinuteRetention, Route, Selection, Window};
 use hourmark_model::format::{Checkpoint, CheckpointReader, CheckpointResult, Consumed, Entry, MinuteLimits};
-use hourmark_model::segment::WindowSet;
 use hourmark_model::segment::{self, Bucket};
-use hourmark_scan::FilledHours;
-use std::collections::BTreeMap;
+use hourmark_scan::{DayLabels, FilledHours};
 use std::io;
 use std::sync::Arc;
 use tokio::sync::watch;
@@ -100,8 +98,12 @@ impl Partition for Wrong {
         self.0.stored_routes(app, day)
     }
 
-    fn stored_labels(&self, app: &AppId, day: Hour) -> io::Result<BTreeMap<Label, WindowSet>> {
+    fn stored_labels(&self, app: &AppId, day: Hour) -> io::Result<DayLabels> {
         self.0.stored_labels(app, day)
+    }
+
+    fn reads_label_sets(&self) -> bool {
+        self.0.reads_label_sets()
     }
 
     fn store_may_wait(&self) -> bool {

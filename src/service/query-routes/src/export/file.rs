@@ -7,7 +7,7 @@ use hourmark_query::request::measures::Measures;
 use hourmark_query::scan::Scan;
 use hourmark_query::scan::rows::SeriesRows;
 use hourmark_result_rows::{Cell, Coverage, Format, Measured, Row, Table, Times, Value};
-use hourmark_scan::{LabelFilter, RouteFilter, Spans};
+use hourmark_scan::{RouteFilter, Spans};
 use hourmark_server::http::Problem;
 use serde::{Serialize, Serializer};
 use std::ops::Range;
@@ -87,7 +87,7 @@ impl File {
         let mut any = Rollup::default();
         any.record(ResponseTime(1), false, sketch);
         let has_routes = scan.routes == RouteFilter::Each;
-        let label = if let LabelFilter::Each(name) = &scan.labels { Some(name) } else { None };
+        let label = scan.labels.group();
         let any = ExportRow {
             app_id: "",
             route: has_routes.then_some(""),

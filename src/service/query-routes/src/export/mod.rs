@@ -215,6 +215,8 @@ impl Export {
         let overflowed = self.has_overflow(query, periods.hours()).await?;
         // The headers are sent before the rows are read.
         query.check_quarantine(self.apps.clone(), periods.hours(), &self.consistency).await?;
+        query.find_apart(&scan, &self.consistency).await?;
+        let apart_hour_count = query.apart_hour_count();
         let lacks = query.lacks(&self.apps, periods, &scan.times, &self.consistency).await?;
         let lacks = self.measures.read_staging(query, &scan, lacks, &self.consistency).await?;
         let coverage = lacks.coverage(Within::default(), []);
@@ -240,6 +242,10 @@ impl Export {
                     };
                     // The next round is read while this one is written.
                     let ((bytes, file), series) = try_join(query.compute(write), rounds.try_next()).await?;
+                    if query.apart_hour_count() > apart_hour_count {
+                        let why = "a label got too many values during the export, so its rows would lack further hours";
+                        return Err(Error::Unavailable(why.to_owned()));
+                    }
                     Ok::<_, Error>(Some((Bytes::from(bytes), (rounds, series.unwrap_or_default(), file, place))))
                 }
             });
@@ -297,10 +303,10 @@ impl Export {
     /// finding out could then take as long as the export.
     async fn has_overflow(&self, query: &Query, hours: Range<Hour>) -> Result<Option<bool>, Error> {
         let is_about_routes = self.group_by == GroupBy::Route || self.filter.route.is_some();
-        let name = self.group_by.label().or(self.filter.label.as_ref().map(|label| &label.name));
+        let names = self.filter.labels.iter().map(|label| &label.name).chain(self.group_by.label());
         let filter = EventFilter {
             route: is_about_routes.then(Route::other),
-            label: name.map(|name| Label { name: name.clone(), value: LabelValue::other() }),
+            labels: names.map(|name| Label { name: name.clone(), value: LabelValue::other() }).collect(),
             outcome: None,
         };
         if !filter.has_series() || self.apps.iter().any(|apps| apps.is_prefix) {
@@ -311,7 +317,8 @@ impl Export {
         }
         let period = Minute::of(hours.start)..Minute::of(hours.end);
         let scan = Scan::new(self.apps.clone(), Spans(vec![period]), Reduction::Totals).filtered(&filter);
-        Ok(Some(query.run_scan(scan, &self.consistency).await?.0.has_overflow))
+        // The hours that this combination leaves out are not those of the export.
+        Ok(Some(query.unmarked().run_scan(scan, &self.consistency).await?.0.has_overflow))
     }
 }
 

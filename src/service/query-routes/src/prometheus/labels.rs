@@ -1,11 +1,11 @@
-//! Finds the labels and versions that apps have, which decide how a request metric is scanned, and whether its matchers
+//! Finds the labels and values that apps have, which decide how a request metric is scanned, and whether its matchers
 //! deserve a warning.
 
 use super::ApiRequest;
 use futures::TryStreamExt as _;
-use hourmark_model::domain::{LabelName, LabelValue, Minute};
+use hourmark_model::domain::{LabelValue, Minute};
 use hourmark_query::error::Error;
-use hourmark_query::promql::{Apps, LISTED_MAX, MethodCheck, PromqlError, Requests};
+use hourmark_query::promql::{Apps, LISTED_MAX, LabelValues, MethodCheck, PromqlError, Requests};
 use hourmark_query::scan::Scan;
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_scan::{LabelFilter, RouteFilter, Spans};
@@ -22,11 +22,11 @@ impl ApiRequest {
             let names = self.groups(LabelFilter::Names, apps, scan).await?;
             requests = requests.among(&names);
         }
-        let versions = match requests.needs_versions() {
-            true => self.groups(LabelFilter::Each(LabelName::version()), apps, scan).await?,
-            false => BTreeSet::new(),
-        };
-        Ok(self.query.compute(move || requests.passes(&versions)).await?)
+        let mut values = LabelValues::new();
+        for name in requests.listed_names() {
+            values.insert(name.clone(), self.groups(LabelFilter::Each(name), apps, scan).await?);
+        }
+        Ok(self.query.compute(move || requests.passes(&values)).await?)
     }
 
     /// Runs a check over the routes of the apps and hours of `scan`, and returns its warnings.
@@ -79,7 +79,8 @@ impl ApiRequest {
             };
             groups = self.query.compute(add).await?;
             if groups.len() > LISTED_MAX {
-                let why = format!("the apps have more than {LISTED_MAX} labels or versions: select fewer apps");
+                let why =
+                    format!("the apps have more than {LISTED_MAX} labels or values of a label: select fewer apps");
                 return Err(PromqlError::Execution(why).into());
             }
         }

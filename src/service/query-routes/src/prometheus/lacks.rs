@@ -5,7 +5,7 @@ use futures::TryStreamExt as _;
 use hourmark_model::domain::{AppId, EventTime};
 use hourmark_query::error::Error;
 use hourmark_query::lacks::{Lacks, Within};
-use hourmark_query::promql::{Apps, DataEnd};
+use hourmark_query::promql::{Apps, DataEnd, PromqlError};
 use hourmark_query::scan::Scan;
 use hourmark_query::scan::accumulator::Reduction;
 use hourmark_result_rows::{Coverage, UnknownOutcomes};
@@ -26,6 +26,26 @@ impl ApiRequest {
         let check_alive = self.check_alive();
         let is_selected = move |app: &AppId| check_alive().is_ok() && apps.has(app.as_str());
         Ok(self.query.compute(move || warnings(&lacks, is_selected, now)).await)
+    }
+
+    /// Fails if the apps lack hours of a combination of labels. The series without those labels would get the requests of these hours.
+    pub(super) async fn check_has_all_hours(&self, apps: &Apps, scan: &Scan) -> Result<(), Error> {
+        let lacks = self.query.lacks(&scan.apps, &scan.periods, &scan.times, &self.consistency).await?;
+        let apps = apps.clone();
+        let find = move || {
+            lacks.apps().filter(|app| apps.has(app.as_str())).find_map(|app| {
+                let apart = lacks.coverage(Within { app: Some(app), place: None }, [])?.labels_apart.into_iter().next()?;
+                Some(format!(
+                    "the label {:?} of app {:?} cannot be combined with others from {} to {}, so the requests without a label \
+                     cannot be told from the others: require each label, as in region!=\"\", or change the time range",
+                    apart.label,
+                    app.as_str(),
+                    apart.hours.first()?.from,
+                    apart.hours.last()?.to
+                ))
+            })
+        };
+        self.query.compute(find).await.map_or(Ok(()), |why| Err(PromqlError::Execution(why).into()))
     }
 
     /// Returns the warnings for the requests without an outcome in the periods of a selector's `scan`. They cover its apps as a whole.

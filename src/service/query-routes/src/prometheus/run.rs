@@ -6,7 +6,9 @@ use hourmark_admin_api::LACKS_QUARANTINED;
 use hourmark_auth::Scope;
 use hourmark_model::domain::{EventTime, Hour, Resolution};
 use hourmark_query::error::{Error, InvalidParameter};
-use hourmark_query::promql::{Budget, Columns, DataEnd, Minutes, Plan, Reading, Shape, Steps, check_regexes, render};
+use hourmark_query::promql::{
+    Budget, Columns, DataEnd, Minutes, Plan, Reading, Requests, Shape, Steps, check_regexes, render,
+};
 use hourmark_query::scan::accumulator::{Accumulator, Reduction};
 use hourmark_query::scan::{MINUTE_ATTEMPTS_MAX, Scan};
 use hourmark_scan::{LabelFilter, RouteFilter};
@@ -135,13 +137,18 @@ impl ApiRequest {
                     reading = self.read(reading, scan.clone(), &columns, compiled.regex_bytes, None).await?
                 }
                 (Some(whole), Some(requests)) => {
-                    for pass in self.passes(requests, &selector.apps, whole).await? {
+                    let passes = self.passes(requests, &selector.apps, whole).await?;
+                    let subtracts_passes = passes.iter().any(Requests::subtracts_passes);
+                    for pass in passes {
                         let Some(scan) = reading.begin_pass(pass, whole) else { continue };
                         let result = self.read(reading, scan, &columns, compiled.regex_bytes, Some(&mut caveats)).await;
                         reading = match result {
                             Err(Error::Undivided(hour)) => return Ok(Attempt::NoMinutes(hour)),
                             result => result?,
                         };
+                    }
+                    if subtracts_passes {
+                        self.check_has_all_hours(&selector.apps, whole).await?;
                     }
                 }
             }

@@ -344,21 +344,25 @@ async fn invalid_selections_are_rejected_by_name() {
 #[tokio::test]
 async fn a_combination_that_is_not_stored_is_rejected_even_without_events() {
     let router = Fake::new(1).router();
-    let filters = ["label=version:1&label=tier:a", "label=version:1,region:eu", "route=/a&label=region:eu"];
+    let filters = [
+        ("label=tier:a&label=tier:b", "only one value"),
+        ("label=version:1,region:eu", "repeat `label`"),
+        ("route=/a&label=version:1&label=region:eu", "routes are stored only"),
+    ];
     let groups = [
-        "group_by=version,region",
-        "group_by=version&group_by=region",
-        "group_by=region&label=version:1",
-        "group_by=region&route=/a",
-        "group_by=route&label=region:eu",
+        ("group_by=version,region", "must be one name"),
+        ("group_by=version&group_by=region", "must be one name"),
+        ("group_by=region&label=tier:a&label=region:eu", "the same label"),
+        ("group_by=region&route=/a", "routes are stored only"),
+        ("group_by=route&label=region:eu", "routes are stored only"),
     ];
     let all = [&filters[..], &groups[..]].concat();
     for (path, cases) in [("summary", &filters[..]), ("series", &filters[..]), ("top", &all[..]), ("export", &all[..])]
     {
-        for case in cases {
+        for (case, why) in cases {
             let seen = ask(&router, &format!("/v1/{path}?app_id=new&{case}")).await;
             assert_eq!(seen.status.as_u16(), 400, "{path}?{case}");
-            assert!(seen.json()["detail"].as_str().unwrap().contains("The stored ones are"), "{path}?{case}");
+            assert!(seen.json()["detail"].as_str().unwrap().contains(why), "{path}?{case}");
         }
     }
 }

@@ -19,7 +19,7 @@ async fn new_parameters_are_described_after_the_released_ones() {
             "step q below apdex slo consistency after If-None-Match histogram route outcome label target operation \
              date hour hours days",
         ),
-        ("/v1/calls", "q limit from to last tz consistency after If-None-Match operations route date hour"),
+        ("/v1/calls", "q limit from to last tz consistency after If-None-Match operations route date hour compare"),
         (
             "/v1/top",
             "q below apdex slo compare curve consistency after If-None-Match app_id group_by curve_step histogram \

@@ -173,8 +173,11 @@ impl<'a> Reading<'a> {
     async fn spending(&self, times: TimeFilter) -> Result<BTreeMap<AppId, Spending>, Error> {
         let target = &self.objective.target;
         let whole = Scan { times, ..Scan::new(self.apps.clone(), spans(self.period.clone()), Reduction::Apps) };
-        let own =
-            whole.clone().filtered(&EventFilter { route: target.route.clone(), label: target.label(), outcome: None });
+        let own = whole.clone().filtered(&EventFilter {
+            route: target.route.clone(),
+            labels: Vec::from_iter(target.label()),
+            outcome: None,
+        });
         let by_environment = Scan { labels: LabelFilter::Each(LabelName::environment()), ..whole };
         if !self.has_staging {
             return Ok(self.counts(own).await?.into_iter().map(|(app, own)| (app, Spending::of(own.total))).collect());

@@ -24,7 +24,7 @@ const SIMILARITY_MIN: f64 = 0.75;
 
 /// The arguments of a tool, by the names of the API's parameters.
 #[derive(Debug, Clone, Default)]
-pub struct Parameters(BTreeMap<&'static str, String>);
+pub struct Parameters(BTreeMap<&'static str, Vec<String>>);
 
 /// The API as one caller sees it.
 pub struct Api {
@@ -53,12 +53,17 @@ impl From<ApiError> for String {
 
 impl Parameters {
     pub fn get(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str)
+        self.0.get(name)?.first().map(String::as_str)
     }
 
     pub fn with(mut self, name: &'static str, value: impl ToString) -> Parameters {
-        self.0.insert(name, value.to_string());
+        self.0.insert(name, vec![value.to_string()]);
         self
+    }
+
+    /// Adds a value of a parameter that may be repeated.
+    pub fn push(&mut self, name: &'static str, value: String) {
+        self.0.entry(name).or_default().push(value);
     }
 
     /// Sets a parameter unless the caller has.
@@ -67,7 +72,7 @@ impl Parameters {
     }
 
     pub fn take(&mut self, name: &str) -> Option<String> {
-        self.0.remove(name)
+        self.0.remove(name)?.pop()
     }
 
     pub fn has_range(&self) -> bool {
@@ -161,7 +166,8 @@ impl Api {
 
     async fn request<T: DeserializeOwned>(&self, name: &str, parameters: &Parameters) -> Result<T, Problem> {
         let failed = |why: &str| Problem::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", why);
-        let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(&parameters.0).finish();
+        let pairs = parameters.0.iter().flat_map(|(name, values)| values.iter().map(move |value| (name, value)));
+        let query = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
         let uri = format!("/v1/{name}?{query}");
         let mut request = Request::get(uri).body(Body::empty()).map_err(|_| failed("the arguments are too long"))?;
         if let Some(account) = &self.account {

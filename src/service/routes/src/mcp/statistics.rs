@@ -138,7 +138,8 @@ pub async fn rank(api: &Api, given: Parameters) -> Outcome {
     if given.get("group_by") == Some("app") {
         given.take("group_by");
     }
-    if given.get("app_id").is_some() {
+    // Most labels cannot be combined with routes.
+    if given.get("app_id").is_some() && given.get("label").is_none() {
         given = given.or("group_by", "route");
     }
     let response: TopResponse = api.get(&given).await?;

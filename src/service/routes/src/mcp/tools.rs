@@ -24,6 +24,7 @@ type Argument = (&'static str, &'static str, &'static str);
 
 const FROM: Argument = ("from", "string", "Such as -3h, 18:20, yesterday or 2026-11-22T20:15");
 const ROUTE: Argument = ("route", "string", "Such as GET /orders/{id}");
+const LABEL: Argument = ("label", "array", "Each as NAME:VALUE, such as region:eu");
 const COMPARE: Argument =
     ("compare", "string", "hour, day, week or previous. Without a range: the last hour, day or week");
 const DATE: Argument = ("date", "string", "YYYY-MM-DD, today, yesterday, last-week or last-month");
@@ -48,7 +49,7 @@ static TOOLS: [Tool; 7] = [
         needs_app: true,
         arguments: &[
             ROUTE,
-            ("label", "string", "NAME:VALUE, such as version:1.4.0"),
+            LABEL,
             ("step", "string", "1m, 5m, 15m, hour, day, week or month"),
             COMPARE,
             DATE,
@@ -68,6 +69,7 @@ static TOOLS: [Tool; 7] = [
         arguments: &[
             ("contains", "string", "Part of the apps' names"),
             ("group_by", "string", "route, or a label such as instance, version or region"),
+            LABEL,
             (
                 "by",
                 "string",
@@ -142,11 +144,14 @@ impl Tool {
 
     fn describe(&self) -> Value {
         let property = |(name, kind, description): Argument| {
-            let schema = if description.is_empty() {
+            let mut schema = if description.is_empty() {
                 json!({"type": kind})
             } else {
                 json!({"type": kind, "description": description})
             };
+            if kind == "array" {
+                schema["items"] = json!({"type": "string"});
+            }
             (name.to_owned(), schema)
         };
         let mut schema = json!({"type": "object", "properties": Map::from_iter(self.all_arguments().map(property))});
@@ -163,19 +168,24 @@ impl Tool {
         }
         let mut parameters = Parameters::default();
         for (given, value) in arguments.as_object().into_iter().flatten() {
-            let Some((name, ..)) = self.all_arguments().find(|(name, ..)| name == given) else {
+            let Some((name, kind, _)) = self.all_arguments().find(|(name, ..)| name == given) else {
                 let names = Vec::from_iter(self.all_arguments().map(|(name, ..)| name)).join(", ");
                 return Err(format!("{} has no argument {}. Its arguments are {names}.", self.name, quoted(given)));
             };
-            let text = match value {
-                Value::Null => continue,
-                Value::String(text) if text.is_empty() => continue,
-                Value::String(text) if text.len() <= ARGUMENT_BYTES_MAX => text.clone(),
-                // JSON Schema takes 9.0 for an integer.
-                Value::Bool(_) | Value::Number(_) => value.to_string().trim_end_matches(".0").to_owned(),
-                _ => return Err(format!("{name} must be one value of up to {ARGUMENT_BYTES_MAX} bytes.")),
-            };
-            parameters = parameters.with(if name == "app" { "app_id" } else { name }, text);
+            // One value can stand for a list of one.
+            let values =
+                value.as_array().filter(|_| kind == "array").map_or(std::slice::from_ref(value), Vec::as_slice);
+            for value in values {
+                let text = match value {
+                    Value::Null => continue,
+                    Value::String(text) if text.is_empty() => continue,
+                    Value::String(text) if text.len() <= ARGUMENT_BYTES_MAX => text.clone(),
+                    // JSON Schema takes 9.0 for an integer.
+                    Value::Bool(_) | Value::Number(_) => value.to_string().trim_end_matches(".0").to_owned(),
+                    _ => return Err(format!("{name} must be one value of up to {ARGUMENT_BYTES_MAX} bytes.")),
+                };
+                parameters.push(if name == "app" { "app_id" } else { name }, text);
+            }
         }
         if self.needs_app && parameters.get("app_id").is_none() {
             return Err(format!("{} needs the argument app. The tool `rank` finds the names of apps.", self.name));

@@ -3,7 +3,9 @@
 use super::*;
 use crate::checkpoint_entry::{self, Format};
 use bytes::Bytes;
-use hourmark_model::domain::{Details, Event, Label, MS_PER_HOUR, Quantile, ROUTES_MAX, Route, Statistic, Weight};
+use hourmark_model::domain::{
+    Details, Event, LABEL_SETS_MAX, Label, MS_PER_HOUR, Quantile, ROUTES_MAX, Route, Statistic, Weight,
+};
 use hourmark_model::format::{BatchBuilder, Part};
 use hourmark_model::segment::{self, ALL_WINDOWS, Bucket, CellSum, Decoder, PageReader};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans};
@@ -42,7 +44,8 @@ type Detailed = (usize, usize, u32, u64, u64, u16);
 type Cells = BTreeMap<(Vec<u8>, Bucket, usize), Rollup>;
 
 fn name(number: usize, padding: usize) -> String {
-    if number == 0 { String::new() } else { format!("/{}{}", char::from(b'a' + number as u8), "x".repeat(padding)) }
+    let letter = number as u32 + u32::from(if number < 26 { 'a' } else { 'À' });
+    if number == 0 { String::new() } else { format!("/{}{}", char::from_u32(letter).unwrap(), "x".repeat(padding)) }
 }
 
 fn table_of(events: &[Detailed], padding: usize, table: WindowTable) -> WindowTable {
@@ -169,49 +172,13 @@ fn labels_give_way_to_the_size_limit_before_minutes_and_routes() {
     }
 }
 
-#[test]
-fn the_label_with_the_most_values_gives_way_first_and_only_in_its_app() {
-    let events: Vec<_> = (1..=120).map(|value| (usize::from(value == 1), 1, 1440, value, 200, 1)).collect();
-    let table = labeled_table_of(&events, &[("id", 120), ("instance", 20), ("zone", 2)], 0, WindowTable::default());
-    let mut bytes_max = usize::MAX;
-    for labels_of_both_apps in [6, 5, 4, 0] {
-        let (_, entry) = checkpoint(&table, bytes_max);
-        let cells = cells_in(&entry);
-        let keys = cells.keys().map(|(key, ..)| segment::SeriesKey(key));
-        let labels: std::collections::BTreeSet<_> =
-            keys.flat_map(|key| key.other_labels().map(move |label| (key.app_name(), label.name))).collect();
-        assert_eq!(labels.len(), labels_of_both_apps, "{labels:?}");
-        bytes_max = entry.len() - 1;
-    }
-}
-
-#[test]
-fn a_table_of_several_entries_gives_up_no_detail() {
-    let events: Vec<_> = (0..=ENTRY_EVENTS as u64).map(|value| (0, 1, 1440, value, 200, 1)).collect();
-    let table = labeled_table_of(&events, &[("instance", 20)], 0, WindowTable::default());
-    assert_eq!(checkpoint(&table, 1).1, checkpoint(&table, usize::MAX).1);
-}
-
-/// Returns the names of the labels of each series in a checkpoint, if it has any.
-fn label_names(entry: &Bytes) -> std::collections::BTreeSet<String> {
-    let names = |key| Vec::from_iter(segment::SeriesKey(key).other_labels().map(|label| label.name.to_string()));
-    cells_in(entry).keys().map(|(key, ..)| names(key).join("+")).filter(|names| !names.is_empty()).collect()
-}
-
-#[test]
-fn a_region_shares_the_series_of_few_instances_and_is_never_stored_in_part() {
-    let events: Vec<_> = (0..ENTRY_EVENTS as u64).map(|value| (0, 1, 1440, value, 200, 1)).collect();
-    let table = labeled_table_of(&events, &[("instance", 20), ("region", 3)], 0, WindowTable::default());
-    let (_, whole) = checkpoint(&table, usize::MAX);
-    assert_eq!(Vec::from_iter(label_names(&whole)), ["instance", "instance+region", "region"]);
-    assert_eq!(label_names(&checkpoint(&table, whole.len() - 1).1), [].into());
-
-    // The second entry begins with 100 known instances, in the next hour.
-    let later = events.iter().map(|(app, route, _, value, ..)| (*app, *route, 1500, *value, 200, 1));
-    let events: Vec<_> = events.iter().copied().chain(later).collect();
+/// Like [`labeled_table_of`], in a cluster that cannot store sets of labels yet.
+fn table_without_sets(events: &[Detailed], labels: &[(&str, u64)]) -> WindowTable {
     let mut places = LabelPlaces::default();
+    places.forbids_sets = true;
     let mut table = WindowTable::default();
-    for entry in labeled_entries(&events, &[("instance", 100), ("region", 2)], 0) {
+    table.set_minutes_from(Some(Hour(24)));
+    for entry in labeled_entries(events, labels, 0) {
         let none = FilledHours { span: ALL_HOURS, hours: Vec::new() };
         let history = History {
             imports: &mut Imports::default(),
@@ -224,13 +191,66 @@ fn a_region_shares_the_series_of_few_instances_and_is_never_stored_in_part() {
                 stored_labels: &|_, _| BTreeMap::new(),
             },
         };
-        table
-            .aggregate_after(history, &entry, &Acceptance::All, &mut Watermark::new(0, HOUR), &SketchConfig::default())
-            .unwrap();
-        let cells = cells_in(&checkpoint(&table, usize::MAX).1);
-        let shared = cells.keys().filter(|(key, ..)| segment::SeriesKey(key).parts().region.is_some());
-        assert_eq!(std::collections::BTreeSet::from_iter(shared.map(|(.., hour)| hour)).len(), 1);
+        let watermark = &mut Watermark::new(0, 999 * HOUR);
+        table.aggregate_after(history, &entry, &Acceptance::All, watermark, &SketchConfig::default()).unwrap();
     }
+    table
+}
+
+#[test]
+fn the_label_with_the_most_values_gives_way_first_and_only_in_its_app() {
+    let events: Vec<_> = (1..=120).map(|value| (usize::from(value == 1), 1, 1440, value, 200, 1)).collect();
+    let table = table_without_sets(&events, &[("id", 120), ("instance", 20), ("zone", 2)]);
+    let mut bytes_max = usize::MAX;
+    for labels_of_both_apps in [6, 5, 4, 0] {
+        let (_, entry) = checkpoint(&table, bytes_max);
+        let cells = cells_in(&entry);
+        let keys = cells.keys().map(|(key, ..)| segment::SeriesKey(key));
+        let labels: std::collections::BTreeSet<_> =
+            keys.flat_map(|key| key.parts().labels().map(move |(name, _)| (key.app_name(), name))).collect();
+        assert_eq!(labels.len(), labels_of_both_apps, "{labels:?}");
+        bytes_max = entry.len() - 1;
+    }
+}
+
+#[test]
+fn a_table_of_several_entries_gives_up_no_detail() {
+    let events: Vec<_> = (0..=ENTRY_EVENTS as u64).map(|value| (0, 1, 1440, value, 200, 1)).collect();
+    let table = labeled_table_of(&events, &[("instance", 20)], 0, WindowTable::default());
+    assert_eq!(checkpoint(&table, 1).1, checkpoint(&table, usize::MAX).1);
+}
+
+/// Returns the events that a checkpoint stores in the hours of each kind of series without a route, such as `[region tier]` for a set.
+fn counts_by_kind(table: &WindowTable) -> BTreeMap<String, u64> {
+    let mut counts = BTreeMap::new();
+    for ((key, bucket, _), cell) in cells_in(&checkpoint(table, usize::MAX).1) {
+        let parts = segment::SeriesKey(&key).parts();
+        let names = Vec::from_iter(parts.labels().map(|(name, _)| str::from_utf8(name).unwrap())).join(" ");
+        if parts.route.is_none() && matches!(bucket, Bucket::Day(_)) {
+            *counts.entry(if parts.is_set { format!("[{names}]") } else { names }).or_default() += cell.count();
+        }
+    }
+    counts
+}
+
+#[test]
+fn an_event_is_stored_once_for_its_labels_and_again_only_for_a_label_with_too_many_values() {
+    // These response times give an event every label.
+    let values = (0..).filter(|value| [2, 3, 1001].iter().all(|modulus| value % modulus != 0));
+    let events: Vec<_> = values.take(300).map(|value| (0, 1, 1440, value, 200, 1)).collect();
+    let kinds = |labels: &[(&str, u64)]| counts_by_kind(&labeled_table_of(&events, labels, 0, WindowTable::default()));
+    let expected = |kinds: &[(&str, usize)]| {
+        BTreeMap::from_iter(kinds.iter().map(|(kind, count)| (kind.to_string(), *count as u64)))
+    };
+    assert_eq!(kinds(&[("version", 1)]), expected(&[]));
+    assert_eq!(kinds(&[("region", 1), ("tier", 2), ("version", 1)]), expected(&[("[region tier version]", 300)]));
+    let rest = 300 - LABEL_SETS_MAX;
+    assert_eq!(
+        kinds(&[("id", 1000), ("tier", 2)]),
+        expected(&[("[id tier]", LABEL_SETS_MAX), ("[tier]", rest), ("id", rest)])
+    );
+    let without_sets = table_without_sets(&events, &[("region", 1), ("tier", 2), ("version", 1)]);
+    assert_eq!(counts_by_kind(&without_sets), expected(&[("region", 300), ("tier", 300)]));
 }
 
 /// Events that are scattered over days, and others in a few cells, which fill up.
@@ -274,27 +294,44 @@ proptest! {
     }
 
     #[test]
-    fn scans_of_a_table_do_not_depend_on_whether_regions_share_series(events in detailed_events(), values in 1u64..25) {
-        // A label with any other name has series of its own.
-        let [apart, shared] = ["regions", "region"].map(|region| {
-            let labels = [("version", 2), ("instance", values), (region, 3)];
-            let table = labeled_table_of(&events, &labels, 0, WindowTable::default());
-            let filters = ["instance", region].into_iter().flat_map(|label| {
+    fn scans_of_one_label_do_not_depend_on_whether_it_is_in_sets(events in detailed_events(), values in 1u64..300) {
+        let labels = [("version", 2), ("instance", values), ("region", 3)];
+        let tables = [table_without_sets(&events, &labels), labeled_table_of(&events, &labels, 0, WindowTable::default())];
+        let [apart, joined] = tables.map(|table| {
+            let filters = labels.into_iter().flat_map(|(label, _)| {
                 [LabelFilter::Each(label.parse().unwrap()), LabelFilter::One(Label::new(label, &name(1, 0)).unwrap())]
             });
             let page = |labels| {
-                let apps = AppFilter::all();
                 let periods = Spans(vec![Minute(0)..Minute(1440), Minute(1440)..Minute(1441)]);
-                let selection = SeriesSelection { labels, ..SeriesSelection::new(apps, periods, usize::MAX - 1) };
-                let mut page = table.series(&selection, &SketchConfig::default());
-                for series in page.series.iter_mut().filter(|series| series.route == Route::new(region)) {
-                    series.route = Route::new("region");
-                }
-                page
+                let selection = SeriesSelection { labels, ..SeriesSelection::new(AppFilter::all(), periods, usize::MAX - 1) };
+                table.series(&selection, &SketchConfig::default())
             };
             Vec::from_iter(filters.chain([LabelFilter::Names, LabelFilter::Merged]).map(page))
         });
-        prop_assert_eq!(apart, shared);
+        prop_assert_eq!(apart, joined);
+    }
+
+    #[test]
+    fn a_combination_has_exactly_the_events_of_the_hours_that_it_does_not_leave_out(
+        events in detailed_events(),
+        values in 1u64..300,
+    ) {
+        let table = labeled_table_of(&events, &[("version", 2), ("instance", values), ("region", 3)], 0, WindowTable::default());
+        let labels = LabelFilter::new(vec![Label::new("version", &name(1, 0)).unwrap()], "instance".parse().ok());
+        let whole = SeriesSelection::new(AppFilter::all(), Spans(vec![Minute(0)..Minute(7200)]), usize::MAX - 1);
+        let page = table.series(&SeriesSelection { labels, ..whole }, &SketchConfig::default());
+        let mut expected = BTreeMap::<_, u64>::new();
+        for (app, _, minute, value, _, weight) in events.iter().filter(|event| event.3 % 3 == 1) {
+            let app = AppId::new(&name(app + 1, 0)).unwrap();
+            if page.apart.hours().all(|(other, _, hour)| (other, hour) != (&app, Minute(*minute).hour())) {
+                for group in std::collections::BTreeSet::from([None, Route::new(&name((value % (values + 1)) as usize, 0))]) {
+                    *expected.entry((app.clone(), group)).or_default() += u64::from(*weight);
+                }
+            }
+        }
+        let found = page.series.iter().map(|one| ((one.app.clone(), one.route.clone()), one.rollups[0].1.count()));
+        prop_assert_eq!(BTreeMap::from_iter(found), expected);
+        prop_assert!(page.apart.is_empty() || 12 * (values as usize + 1) > LABEL_SETS_MAX);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use crate::scan::accumulator::Reduction;
 use hourmark_model::domain::{
     AppId, EventTime, Hour, LabelName, LabelValue, NS_PER_MS, Outcome, Resolution, ResponseTime, Rollup, SketchConfig,
 };
-use hourmark_scan::{LabelFilter, RouteFilter, SeriesRollups};
+use hourmark_scan::{RouteFilter, SeriesRollups};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,12 +26,11 @@ fn scanned(scan: &Scan) -> Vec<SeriesRollups> {
     let mut groups: BTreeMap<&str, Rollup> = BTreeMap::new();
     for (route, values, status, ms) in EVENTS {
         let value = |name: &LabelName| values[usize::from(!name.is_version())];
-        let group = match (&scan.routes, &scan.labels) {
+        let group = match (&scan.routes, scan.labels.group()) {
             (RouteFilter::One(one), _) if one.as_str() != route => continue,
-            (_, LabelFilter::One(one)) if one.value.as_str() != value(&one.name) => continue,
+            _ if scan.labels.selected().iter().any(|one| one.value.as_str() != value(&one.name)) => continue,
             (RouteFilter::Each, _) => route,
-            (_, LabelFilter::Each(name)) => value(name),
-            _ => "",
+            (_, group) => group.map_or("", value),
         };
         for group in BTreeSet::from(["", group]) {
             let times = std::iter::once(ResponseTime(ms * NS_PER_MS));
@@ -54,11 +53,14 @@ fn run(query: &str) -> Result<String, PromqlError> {
     let minutes = Minutes { from: Some(Hour(0)), now: EventTime(600_000) };
     let columns = Columns::new(&plan, Steps::instant(600_000), Resolution::Hour, minutes)?;
     let set = |texts: [&str; 2]| BTreeSet::from(texts.map(|text| LabelValue::new(text).unwrap()));
+    let values =
+        NAMES.iter().zip([["v1", "v2"], ["p", "q"]]).map(|(name, values)| (name.parse().unwrap(), set(values)));
+    let values = BTreeMap::from_iter(values);
     let mut read = Vec::new();
     for one in &plan.reads {
         let (mut reading, whole) = Reading::begin(one, &columns, None, &SketchConfig::default(), Budget::default())?;
         let whole = whole.unwrap();
-        for pass in one.requests.clone().unwrap().among(&set(NAMES)).passes(&set(["v1", "v2"]))? {
+        for pass in one.requests.clone().unwrap().among(&set(NAMES)).passes(&values)? {
             let scan = reading.begin_pass(pass, &whole).unwrap();
             for found in scanned(&scan) {
                 if scan.reduction == Reduction::Totals {
@@ -104,6 +106,13 @@ fn labels_select_and_divide_events_exactly() {
         ("sum by (version) (increase(TIMES_sum[5m])) / sum by (version) (increase(TIMES_count[5m]))", "=3 v1=3 v2=3"),
         ("sum(increase(TIMES_sum{version!='v1'}[5m]))", "=9"),
         ("absent_over_time(ALL{version='v3'}[5m])", "v3=1"),
+        (r#"sum(increase(ALL{version="v2", "k8s.pod"="p"}[5m]))"#, "=1"),
+        (r#"sum by (version) (increase(ALL{"k8s.pod"="q"}[5m]))"#, "=1 v2=1"),
+        (r#"sum(increase(ALL{version=~"v.", "k8s.pod"=~"p|q"}[5m]))"#, "=3"),
+        (r#"sum(increase(ALL{version!="v1", "k8s.pod"!="p"}[5m]))"#, "=2"),
+        (r#"sum by (version, "k8s.pod") (increase(ALL[5m]))"#, "p/v1=1 p/v2=1 q=1 q/v2=1 v1=1"),
+        (r#"sum by (version) (increase(ALL{"k8s.pod"!="p"}[5m]))"#, "=1 v1=1 v2=1"),
+        (r#"histogram_sum(sum by (version, "k8s.pod") (increase(TIMES[5m])))"#, "p/v1=1 p/v2=2 q=3 q/v2=4 v1=5"),
     ] {
         assert_eq!(run(query).unwrap(), expected, "{query}");
     }
@@ -114,7 +123,6 @@ fn other_combinations_and_too_many_scans_or_names_are_errors() {
     let names: Vec<String> = (0..65).map(|number| format!("n{number}")).collect();
     let many_names = format!("sum by ({}) (rate(ALL[5m]))", names.join(","));
     for (query, expected) in [
-        (r#"sum by (version) (rate(ALL{"k8s.pod"="p"}[5m]))"#, "The stored ones are"),
         (r#"sum by ("k8s.pod") (rate(ROUTES[5m]))"#, "route with k8s.pod"),
         (many_names.as_str(), "more than 64 labels"),
     ] {
@@ -122,5 +130,5 @@ fn other_combinations_and_too_many_scans_or_names_are_errors() {
     }
     let plan = Plan::parse("sum by (version) (rate(hourmark_route_requests_total[5m]))").unwrap();
     let versions: BTreeSet<_> = names.iter().map(|name| LabelValue::new(name).unwrap()).collect();
-    assert!(plan.reads[0].requests.as_ref().unwrap().passes(&versions).is_err());
+    assert!(plan.reads[0].requests.as_ref().unwrap().passes(&[(LabelName::version(), versions)].into()).is_err());
 }

@@ -16,6 +16,7 @@ use hourmark_scan::{
     HourSelection, LeftOut, LinkPage, LinkSelection, OpenExemplars, OpenSelection, OpenSeries, OpenWindows, Reach,
     SeriesPage, SeriesSelection, StoredAt, StoredHours,
 };
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
@@ -145,7 +146,9 @@ impl PartitionReader {
         reduction: &Reduction,
         deadline: Instant,
     ) -> Result<(SeriesPage, LeftOut, StoredAt), ReadError> {
+        let mut narrowed = Cow::Borrowed(selection);
         loop {
+            let selection = &*narrowed;
             let (mut tables, reach) = self.open_series(partition, selection, deadline).await?;
             let last = tables.iter().filter_map(|table| Some(table.page.through.as_ref()?.app.clone())).min();
             let (mut stored, left_out) = match reduction {
@@ -159,7 +162,14 @@ impl PartitionReader {
                 _ => (self.stored.scan(partition, selection).await?, LeftOut::default()),
             };
             if self.align(&mut tables, |table| table.base, &mut stored.at, reach, deadline).await? {
+                let has_open =
+                    tables.iter().any(|table| !(table.page.series.is_empty() && table.page.apart.is_empty()));
                 let mut page = tables.into_iter().fold(stored.page, |all, table| all.merge(table.page, &self.sketch));
+                // The store and each table leave out only the hours that they know of, so all are read again with those of the others.
+                if has_open && !page.apart.is_empty() && narrowed.to_mut().apart.add_all(&page.apart) {
+                    continue;
+                }
+                page.apart.add_all(&narrowed.apart);
                 if *reduction == Reduction::Groups {
                     page.series.retain(|series| series.route.is_some());
                 }

@@ -1,17 +1,17 @@
 //! Builds a page of a scan from the hours of apps, and from their routes, labels and minutes in segments. All calls block.
 
-use super::scattered::ScatteredGroups;
+mod groups;
+
+use super::key_ranges::{self, Location};
 use super::slices::Slices;
-use super::{app_minutes, key_ranges, label_series};
+use super::{app_minutes, label_series};
 use crate::error::Error;
-use crate::segments::cursor::{Cursor as SegmentCursor, Cursors, Visit, damage_among};
+use crate::segments::cursor::{Cursors, Visit};
 use hourmark_model::domain::{AppId, Hour, LabelValue, Minute, Rollup, SketchConfig};
-use hourmark_model::segment::{Bucket, Outline, WindowSet};
-use hourmark_scan::{Collector, Cursor, LeftOut, SeriesPage, SeriesSelection, Shortlist, group_name};
+use hourmark_model::segment::{Bucket, WindowSet};
+use hourmark_scan::{Collector, Cursor, LeftOut, SeriesPage, SeriesSelection, Shortlist};
 use std::borrow::Cow;
-use std::cmp::Reverse;
-use std::collections::binary_heap::PeekMut;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// Decoding this many bytes of chunks takes about as long as reading an hour of an app.
@@ -22,11 +22,6 @@ const READ_EVENTS: u64 = 400;
 
 /// With more events in an hour, the minutes of an app are sketches and hardly grow.
 const HOUR_EVENTS_MAX: u64 = 4000;
-
-/// Each page has to reopen all buckets of its app. To amortize that cost, a page gets one budget of reads for every this many buckets, up
-/// to `BUDGETS_MAX`.
-const BUCKETS_PER_BUDGET: usize = 32;
-const BUDGETS_MAX: usize = 8;
 
 /// How a page groups its series.
 #[derive(Debug, Clone, Copy)]
@@ -138,26 +133,15 @@ impl<'a> PageBuilder<'a> {
             return Ok(None);
         }
 
-        // Check whether the app has an overflow series in the scanned hours.
         let selection = self.selection;
-        let ordered = key_ranges::of_ordered_groups(app, selection);
-        if ordered.is_none() {
-            // Skip the hours that the pass over scattered groups reads anyway, because that pass also detects overflows.
-            for (day, windows) in &mut self.days {
-                *windows &= !self.series_windows.get(day).unwrap_or(&0);
-            }
+        if selection.labels.is_combined() {
+            self.leave_out_apart(app)?;
         }
-        self.find_overflow(app)?;
-
         // Add the total of a filtered scan, unless an earlier page has already started this app. The groups follow the total.
         if selection.is_filtered() && selection.last_route(app).is_none() {
             self.add_selected(app)?;
         }
-        let last = match ordered {
-            Some(prefix) if selection.has_groups() => self.add_ordered_groups(app, &prefix),
-            Some(_) => Ok(None),
-            None => self.add_scattered_groups(app),
-        };
+        let last = if selection.has_groups() { self.add_groups(app) } else { Ok(None) };
         self.series_windows.clear();
         self.days.clear();
         self.incomplete.clear();
@@ -219,142 +203,55 @@ impl<'a> PageBuilder<'a> {
         Ok(())
     }
 
-    fn find_overflow(&mut self, app: &AppId) -> Result<(), Error> {
-        let series = AppSeries { app, selection: self.selection, sketch: self.sketch };
-        for prefix in key_ranges::of_overflows(app, self.selection) {
-            for (day, windows) in &self.days {
-                series.visit(&mut self.cursors, (*day, *windows), prefix.as_deref(), &mut |key, chunk, windows| {
-                    if self.selection.is_overflow(key.parts()) && chunk.windows()? & windows != 0 {
-                        self.collector.note_overflow();
+    /// Notes the hours in which the app has a label of the selected combination apart, and drops their windows.
+    fn leave_out_apart(&mut self, app: &AppId) -> Result<(), Error> {
+        let mut bytes = 0;
+        for prefix in key_ranges::of_apart(app, self.selection) {
+            for (&day, &windows) in &self.days {
+                self.cursors.visit_prefix((day, windows), &prefix, &mut |key, chunk, windows| {
+                    bytes += chunk.0.len();
+                    for name in self.selection.apart_in(key.parts()) {
+                        self.collector.note_apart(app, day.hours().start, name, chunk.windows()? & windows);
                     }
                     Ok(())
                 })?;
             }
         }
+        self.collector.count_reads(bytes / READ_BYTES);
+        for (bucket, windows) in self.series_windows.iter_mut().chain(&mut self.days) {
+            let day = bucket.hours().start.day();
+            let apart = self.collector.apart_hours(app, day);
+            *windows &= bucket.windows_of(|hour| apart >> (hour.0 - day.0) & 1 == 0);
+        }
         Ok(())
     }
 
-    /// Adds the groups whose names follow `prefix` in the keys of an app. If the page fills up before the app's last group, returns the
-    /// last group that was added.
-    fn add_ordered_groups(&mut self, app: &AppId, prefix: &[u8]) -> Result<Option<LabelValue>, Error> {
+    /// Checks whether the app has an overflow series in the scanned hours, unless that was done already.
+    ///
+    /// It is called between the scattered series and the others, which keeps the cursors moving forward.
+    fn find_overflow(&mut self, app: &AppId) -> Result<(), Error> {
         let selection = self.selection;
-        // Merge the buckets through a heap that holds the next group of each bucket, so that a short-lived instance costs work only on its
-        // own days. A group is identified by the prefix of its keys. The prefix ends with a zero byte, and so sorts before any longer name.
-        let mut waiting = BinaryHeap::new();
-        let after = selection.last_route(app).map_or("", LabelValue::as_str);
-        let from = [prefix, after.as_bytes(), &[1]].concat();
-        for (&bucket, &windows) in &self.series_windows {
-            let cursors = self.cursors.of(bucket);
-            cursors.iter_mut().try_for_each(|cursor| cursor.seek(&from))?;
-            let mut start = from.clone();
-            if next_group(cursors, selection, prefix, &mut start)? {
-                waiting.push(Reverse((start, bucket, windows)));
+        let days = std::mem::take(&mut self.days);
+        let check: &mut Visit<'_> = &mut |key, chunk, windows| {
+            if selection.is_overflow(key.parts()) && chunk.windows()? & windows != 0 {
+                self.collector.note_overflow();
             }
-        }
-
-        // Read the groups in order. Each group is summed over all buckets that have it, and then moved into the page.
-        let budgets = (self.series_windows.len() / BUCKETS_PER_BUDGET).clamp(1, BUDGETS_MAX);
-        let (mut reads, mut rollups, mut current) = (0, 0, Vec::new());
-        while let Some(Reverse((start, ..))) = waiting.peek() {
-            current.clone_from(start);
-            let name = &current[prefix.len()..current.len() - 1];
-            let mut bytes = 0;
-            while let Some(mut first) = waiting.peek_mut().filter(|first| first.0.0 == current) {
-                let Reverse((start, bucket, windows)) = &mut *first;
-                bytes += self.read_group(*bucket, *windows, &current, name)?;
-                if !next_group(self.cursors.of(*bucket), selection, prefix, start)? {
-                    PeekMut::pop(first);
+            Ok(())
+        };
+        for Location { prefix, scattered } in key_ranges::of_overflows(app, selection) {
+            for (&day, &windows) in &days {
+                if let Some(scattered) = scattered {
+                    // Without a route, the scan checks the scattered series in the hours that it reads of them anyway.
+                    let read = self.series_windows.get(&day).filter(|_| selection.route().is_none());
+                    let rest = (day, windows & !read.unwrap_or(&0));
+                    label_series::visit(self.cursors.of(day), rest, (app, scattered), selection, self.sketch, check)?;
+                }
+                if let Some(prefix) = &prefix {
+                    self.cursors.visit_prefix((day, windows), prefix, check)?;
                 }
             }
-            self.collector.count_reads(1 + bytes / READ_BYTES);
-            reads += 1 + bytes / READ_BYTES;
-            rollups += self.collect_group(app, name);
-            // Only a large app is split across pages, because an export cannot read other partitions in the middle of an app.
-            if self.collector.is_full() && reads / budgets + rollups >= selection.reads_max && !waiting.is_empty() {
-                return Ok(Some(group_name(name)));
-            }
         }
-        Ok(None)
-    }
-
-    /// Adds a group to the current sum. The bucket's cursors must be at the keys that begin with `start`. Returns the bytes visited.
-    fn read_group(&mut self, bucket: Bucket, windows: WindowSet, start: &[u8], name: &[u8]) -> Result<usize, Error> {
-        let (selection, mut bytes) = (self.selection, 0);
-        for cursor in self.cursors.of(bucket) {
-            cursor.visit_from_here(windows, |key, _| key.0.starts_with(start), &mut |key, chunk, windows| {
-                bytes += chunk.0.len();
-                // A shorter key is the app's own key. It carries the events that an erased series has left to the app.
-                let is_own = key.0.len() >= start.len()
-                    && (!selection.is_filtered() || selection.groups_of(key.parts()).any(|group| group == name));
-                if is_own {
-                    slices_of(&mut self.slices, selection, bucket).add(bucket, chunk, windows, self.sketch)
-                } else {
-                    Ok(())
-                }
-            })?;
-        }
-        Ok(bytes)
-    }
-
-    /// Like [`PageBuilder::collect`] for a group, unless the shortlist rules the group out.
-    fn collect_group(&mut self, app: &AppId, name: &[u8]) -> usize {
-        // With incomplete hours, no group is ruled out early, because only its rollups show whether the group lacks minutes.
-        if let (Some(shortlist), Some(slices), true) =
-            (&mut self.shortlist, &mut self.slices, self.incomplete.is_empty())
-        {
-            let period = &self.selection.periods.0[shortlist.period()];
-            let has_hour = |start: Minute| {
-                let all = Minute::all_of(start.hour());
-                period.start <= all.start && all.end <= period.end && !self.selection.times.cuts(start.hour())
-            };
-            let [minutes, hours] = &mut **slices;
-            let outline = minutes.add_to(Outline::EMPTY, |start| period.contains(&start) && !has_hour(start));
-            if shortlist.rules_out(app, name, hours.add_to(outline, has_hour)) {
-                minutes.clear();
-                hours.clear();
-                return 0;
-            }
-        }
-        let group = group_name(name);
-        let rollups = self.collect(app, Some(&group));
-        if let Some((shortlist, added)) = self.shortlist.as_mut().zip(self.collector.last())
-            && added.name() == (app, Some(&group))
-        {
-            shortlist.add(added, self.sketch);
-        }
-        rollups
-    }
-
-    /// Adds the groups of an app in one pass over its labels. If the page has no room for all groups, returns the last group that
-    /// was added.
-    fn add_scattered_groups(&mut self, app: &AppId) -> Result<Option<LabelValue>, Error> {
-        let selection = self.selection;
-        let after = selection.last_route(app).map(|after| after.as_str().as_bytes());
-        let series = AppSeries { app, selection, sketch: self.sketch };
-        // Periods may overlap, and one slice then becomes many rollups. Reduce the limit for slices accordingly.
-        let periods = &selection.periods;
-        let overlap = periods.0.iter().take_while(|period| period.start < periods.0[0].end).count().max(1);
-        let mut groups = ScatteredGroups::new(selection, selection.reads_max / overlap, self.sketch);
-        let mut bytes = 0;
-        for (&bucket, &windows) in &self.series_windows {
-            series.visit(&mut self.cursors, (bucket, windows), None, &mut |key, chunk, windows| {
-                bytes += chunk.0.len();
-                let parts = key.parts();
-                if selection.is_overflow(parts) && chunk.windows()? & windows != 0 {
-                    self.collector.note_overflow();
-                }
-                let mut on_page = selection.groups_of(parts).filter(|group| Some(*group) > after);
-                on_page.try_for_each(|group| groups.add(bucket, group, chunk, windows))
-            })?;
-            groups.flush(bucket).map_err(|error| damage_among(self.cursors.of(bucket), &error))?;
-        }
-        self.collector.count_reads(1 + bytes / READ_BYTES);
-        let mut last = None;
-        for (name, [minutes, hours]) in groups.sums {
-            last = Some(group_name(&name));
-            self.add_sums(app, last.as_ref(), minutes, hours);
-        }
-        Ok(groups.end.and(last))
+        Ok(())
     }
 
     /// Adds the total of a filtered scan. The totals of merged apps stay in the current sum, so that they share their rollups.
@@ -376,13 +273,32 @@ impl<'a> PageBuilder<'a> {
 
     /// Adds the series that a filtered scan selects to the current sum.
     fn read_selected(&mut self, app: &AppId) -> Result<(), Error> {
-        let series = AppSeries { app, selection: self.selection, sketch: self.sketch };
-        let prefix = key_ranges::of_total(app, self.selection);
+        let (selection, sketch) = (self.selection, self.sketch);
+        let Location { prefix, scattered } = key_ranges::of_total(app, selection);
+        if let Some(scattered) = scattered {
+            self.read_each_bucket(|cursors, windows, each| {
+                label_series::visit(cursors.of(windows.0), windows, (app, scattered), selection, sketch, each)
+            })?;
+        }
+        self.find_overflow(app)?;
+        let Some(prefix) = prefix else { return Ok(()) };
+        self.read_each_bucket(|cursors, windows, each| cursors.visit_prefix(windows, &prefix, each))
+    }
+
+    /// Adds the selected series among those that `visit` finds in each bucket to the current sum.
+    fn read_each_bucket(
+        &mut self,
+        visit: impl Fn(&mut Cursors, (Bucket, WindowSet), &mut Visit<'_>) -> Result<(), Error>,
+    ) -> Result<(), Error> {
         let mut bytes = 0;
         for (&bucket, &windows) in &self.series_windows {
-            series.visit(&mut self.cursors, (bucket, windows), prefix.as_deref(), &mut |key, chunk, windows| {
+            visit(&mut self.cursors, (bucket, windows), &mut |key, chunk, windows| {
                 bytes += chunk.0.len();
-                if !self.selection.selects(key.parts()) {
+                let parts = key.parts();
+                if self.selection.is_overflow(parts) && chunk.windows()? & windows != 0 {
+                    self.collector.note_overflow();
+                }
+                if !self.selection.selects(parts) {
                     return Ok(());
                 }
                 slices_of(&mut self.slices, self.selection, bucket).add(bucket, chunk, windows, self.sketch)
@@ -424,60 +340,14 @@ impl<'a> PageBuilder<'a> {
     }
 }
 
-/// The series of one app, as a scan needs them.
-struct AppSeries<'a> {
-    app: &'a AppId,
-    selection: &'a SeriesSelection,
-    sketch: &'a SketchConfig,
-}
-
-impl AppSeries<'_> {
-    /// Visits the series with a prefix, or without one the scattered series of the selected labels.
-    fn visit(
-        &self,
-        cursors: &mut Cursors,
-        windows: (Bucket, WindowSet),
-        prefix: Option<&[u8]>,
-        each: &mut Visit<'_>,
-    ) -> Result<(), Error> {
-        match prefix {
-            Some(prefix) => cursors.visit_prefix(windows, prefix, each),
-            None => label_series::visit(cursors.of(windows.0), windows, self.app, self.selection, self.sketch, each),
-        }
-    }
-}
-
-/// Replaces `start` with the key prefix of the next group, and moves the cursors to that group. Returns false if no group is left.
-///
-/// The cursors must have passed the group in `start`. The next group may have no wanted events.
-fn next_group(
-    cursors: &mut [SegmentCursor],
-    selection: &SeriesSelection,
-    prefix: &[u8],
-    start: &mut Vec<u8>,
-) -> Result<bool, Error> {
-    let name = if selection.groups.is_empty() {
-        let rests = cursors.iter().filter_map(|cursor| cursor.entry()?.0.0.strip_prefix(prefix));
-        rests.min().and_then(|rest| rest.split(|byte| *byte == 0).next())
-    } else {
-        let last = &start[prefix.len()..start.len() - 1];
-        let later = selection.groups.partition_point(|group| group.as_str().as_bytes() <= last);
-        selection.groups.get(later).map(|group| group.as_str().as_bytes())
-    };
-    let Some(name) = name else { return Ok(false) };
-    start.truncate(prefix.len());
-    start.extend_from_slice(name);
-    start.push(0);
-    if !selection.groups.is_empty() {
-        cursors.iter_mut().try_for_each(|cursor| cursor.seek(start))?;
-    }
-    Ok(true)
+/// Returns the current sum: its slices of minutes, and those of hours.
+fn both_slices<'s>(sum: &'s mut Option<Box<[Slices; 2]>>, selection: &SeriesSelection) -> &'s mut [Slices; 2] {
+    sum.get_or_insert_with(|| Box::new([(); 2].map(|()| Slices::new(selection))))
 }
 
 /// Returns the part of the current sum that the cells of a bucket count in.
 fn slices_of<'s>(sum: &'s mut Option<Box<[Slices; 2]>>, selection: &SeriesSelection, bucket: Bucket) -> &'s mut Slices {
-    let both = sum.get_or_insert_with(|| Box::new([(); 2].map(|()| Slices::new(selection))));
-    &mut both[usize::from(matches!(bucket, Bucket::Day(_)))]
+    Slices::of_bucket(both_slices(sum, selection), bucket)
 }
 
 /// Returns the selected `minutes` that lie in an hour, as a set of the hour's windows.
