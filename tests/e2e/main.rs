@@ -13,6 +13,7 @@ mod calls;
 mod cli;
 mod clients;
 mod cluster;
+mod combinations;
 mod coverage;
 mod crowded;
 mod cumulative;

@@ -77,7 +77,11 @@ fn sum(runs: &[Run], sketch: &SketchConfig) -> Run {
         apps,
         steps: Steps::default(),
         examples: None,
-        missing: Missing { lost: runs.iter().map(|run| run.missing.lost).sum(), ..Missing::default() },
+        missing: Missing {
+            lost: runs.iter().map(|run| run.missing.lost).sum(),
+            has_labels_apart: runs.iter().any(|run| run.missing.has_labels_apart),
+            ..Missing::default()
+        },
         ..runs[0]
     }
 }

@@ -21,6 +21,7 @@ mod markings;
 mod matching;
 mod messages;
 mod page;
+mod pair;
 mod recorder;
 mod repeats;
 mod run;
@@ -32,17 +33,16 @@ mod tally;
 mod tests;
 mod timeline;
 mod verdict;
-mod versions;
 mod window;
 mod worse;
 
 pub use cluster::{AppRoutes, ClusterReport, Curves, Period, Ranked};
 pub use condition::{Condition, NoiseLimit};
-pub use hourmark_query::versions::VersionPair;
+pub use hourmark_query::pair::GroupPair;
 pub use page::QUANTILES;
+pub use pair::{awaited, compare_groups, label_of};
 pub use sections::{Highlights, Item, Section, Tone, WORSE};
 pub use verdict::Format;
-pub use versions::compare_versions;
 pub use worse::{ROWS_MAX, Regressions};
 
 use baseline::Baseline;

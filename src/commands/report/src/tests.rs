@@ -2,12 +2,12 @@
 
 use crate::baseline::Baseline;
 use crate::condition::Condition;
-use crate::versions::run_of;
+use crate::pair::run_of;
 use hourmark_model::domain::{MS_PER_MINUTE, Minute, NS_PER_MS, Outcome, ResponseTime, Rollup, SketchConfig};
 use hourmark_query::judge::HIDDEN_CHANGE_MAX;
+use hourmark_query::pair::{CompareResponse, EncodedRollup, GroupPair, GroupRollups, Verdicts};
 use hourmark_query::request::measures::{MeasureParameters, Measures};
-use hourmark_query::versions::{CompareResponse, EncodedRollup, Verdicts, VersionPair, VersionRollups};
-use hourmark_result_rows::{Caveats, Missing, SloState, Times, Verdict};
+use hourmark_result_rows::{Missing, SloState, Times, Verdict};
 
 /// A hidden request takes at most this long, which is within the assumption for the average.
 const TIMEOUT_MS: u64 = 25_000;
@@ -143,28 +143,20 @@ impl Results {
     fn of(sides: [(&Rollup, u64); 2]) -> Results {
         let sketch = SketchConfig::default();
         let missing = |side: usize| Missing { lost: sides[side].1, ..Missing::default() };
-        let version = |side: usize| VersionRollups {
+        let version = |side: usize| GroupRollups {
             total: Some(EncodedRollup(sides[side].0.clone())),
             windows_ms: Vec::from_iter(Some(0..MS_PER_MINUTE)),
             missing: missing(side),
-            ..VersionRollups::default()
+            ..GroupRollups::default()
         };
         let measures = |objective: &str| {
             let parameters = MeasureParameters { below: Some("400".into()), slo: Some(objective.into()), apdex: None };
             Measures::parse(None, &parameters, &sketch).unwrap()
         };
-        let pair = VersionPair {
-            buckets: None,
-            app_id: "shop".into(),
-            times: Times::from(&(Minute(0)..Minute(1))),
-            caveats: Caveats::default(),
-            relative_accuracy: sketch.relative_accuracy(),
-            current: version(1),
-            baseline: version(0),
-            concurrent: None,
-        };
-        let run = run_of("shop", version(1)).unwrap();
-        let baseline = Baseline::new(vec![run_of("shop", version(0)).unwrap()], &sketch);
+        let times = Times::from(&(Minute(0)..Minute(1)));
+        let pair = GroupPair::new("shop", times, [0, 1].map(version), sketch.relative_accuracy());
+        let run = run_of("shop", None, version(1)).unwrap();
+        let baseline = Baseline::new(vec![run_of("shop", None, version(0)).unwrap()], &sketch);
         Results {
             budgets: OBJECTIVES
                 .map(|objective| measures(objective).with_missing(sides[1].0, missing(1)).slo.unwrap().state),

@@ -28,7 +28,7 @@ pub const HIDDEN_CHANGE_MAX: f64 = 0.2;
 const HIDDEN_SHARE_MAX: f64 = 0.01;
 
 /// So many requests without a bad one rule out [`HIDDEN_SHARE_MAX`] (the rule of three).
-const SHARE_REQUESTS_MIN: f64 = 3.0 / HIDDEN_SHARE_MAX;
+pub const SHARE_REQUESTS_MIN: f64 = 3.0 / HIDDEN_SHARE_MAX;
 
 /// One row of a run and of its baseline.
 #[derive(Debug, Clone, Copy)]

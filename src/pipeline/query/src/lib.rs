@@ -26,7 +26,7 @@
 //! | `leader` | calls a partition's leader, and retries |
 //! | `read` | reads one partition: the messages between nodes, and the leader's side of them |
 //! | [`scan`] | reads many apps page by page, and keeps only totals or the top apps |
-//! | [`deploys`], [`versions`] | find when versions appeared and took over; compare two versions |
+//! | [`deploys`], [`pair`] | find when versions appeared and took over; compare two versions |
 //! | [`exemplars`] | lists the slowest and some failed requests of an app |
 //! | [`events`] | reads the retained events of all partitions from a cursor, and writes them as NDJSON |
 //! | [`significance`] | decides whether two measurements differ by more than chance |
@@ -67,6 +67,7 @@ pub mod lacks;
 mod leader;
 pub mod limits;
 pub mod noise;
+pub mod pair;
 mod periods;
 pub mod promql;
 mod read;
@@ -83,7 +84,6 @@ mod state;
 mod summary;
 #[cfg(test)]
 pub mod testing;
-pub mod versions;
 
 pub use execute::Query;
 pub use read::message::{LeaderResponse, ResponseRow, VERSION as MESSAGE_VERSION, encode_response};

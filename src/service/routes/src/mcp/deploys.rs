@@ -8,7 +8,7 @@ use super::problems::list_incidents;
 use super::responses::Response as _;
 use hourmark_model::domain::{EventTime, Hour, MS_PER_HOUR};
 use hourmark_query::deploys::{Deploy, DeploysResponse};
-use hourmark_query::versions::{CompareResponse, ComparedVersions, Verdicts};
+use hourmark_query::pair::{CompareResponse, ComparedVersions, Verdicts};
 use hourmark_result_rows::{Numbers, Times};
 
 const LISTED_MAX: usize = 10;

@@ -5,9 +5,9 @@ use hourmark_attention::{AttentionResponse, IncidentList};
 use hourmark_query::calls::CallsResponse;
 use hourmark_query::deploys::DeploysResponse;
 use hourmark_query::exemplars::ExemplarsResponse;
+use hourmark_query::pair::CompareResponse;
 use hourmark_query::response::SummaryResponse;
 use hourmark_query::response::overview::{SeriesResponse, TopResponse};
-use hourmark_query::versions::CompareResponse;
 use hourmark_result_rows::{Caveats, Comparison, Measured, Numbers, Times};
 use serde::de::DeserializeOwned;
 

@@ -163,6 +163,11 @@ impl Parameter {
         Parameter { count_max, ..self }
     }
 
+    /// Returns its name, for an error.
+    pub fn name(&self) -> &'static str {
+        self.name
+    }
+
     pub(super) fn is_in_query(&self) -> bool {
         matches!(self.place, Place::Query | Place::Hidden | Place::PathOrQuery(_))
     }

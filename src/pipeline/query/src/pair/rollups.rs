@@ -1,4 +1,4 @@
-//! The rollups of two versions. `hourmark compare` receives them as JSON, because its conditions need whole distributions.
+//! The rollups of two groups. `hourmark compare` receives them as JSON, because its conditions need whole distributions.
 
 use crate::noise::Row;
 use base64::Engine as _;
@@ -12,11 +12,20 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// The events of two versions of an app in one time range.
+/// The events of two groups of an app in one time range.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct VersionPair {
+pub struct GroupPair {
     /// The app.
     pub app_id: String,
+    /// The label whose values are compared. 0.8.0 compares only versions, and does not send it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub group_by: Option<String>,
+    /// The moment between the groups, if they are divided by time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub at: Option<String>,
+    /// Whether the routes are not stored with the labels of the groups.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_routes: bool,
     /// The time range that was read.
     pub times: Times,
     /// What limits the meaning of the result.
@@ -24,34 +33,56 @@ pub struct VersionPair {
     pub caveats: Caveats,
     /// That of the cluster's sketches.
     pub relative_accuracy: f64,
-    /// The new version.
-    pub current: VersionRollups,
-    /// The version that it is compared with.
-    pub baseline: VersionRollups,
-    /// The baseline in the periods of the new version, if the two ran side by side.
+    /// The new group.
+    pub current: GroupRollups,
+    /// The group that it is compared with.
+    pub baseline: GroupRollups,
+    /// The baseline in the periods of the new group, if the two ran side by side.
     #[serde(default)]
-    pub concurrent: Option<VersionRollups>,
+    pub concurrent: Option<GroupRollups>,
     /// Present if events come from histograms. The encoding of a rollup has no place for that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub buckets: Option<BucketBounds>,
 }
 
-impl VersionPair {
-    /// Marks its decoded rollups with [`VersionPair::buckets`].
+impl GroupPair {
+    /// Returns a comparison of two groups without further details, in sketches of this accuracy.
+    pub fn new(
+        app_id: &str,
+        times: Times,
+        [baseline, current]: [GroupRollups; 2],
+        relative_accuracy: f64,
+    ) -> GroupPair {
+        GroupPair {
+            app_id: app_id.to_owned(),
+            group_by: None,
+            at: None,
+            lacks_routes: false,
+            times,
+            caveats: Caveats::default(),
+            relative_accuracy,
+            current,
+            baseline,
+            concurrent: None,
+            buckets: None,
+        }
+    }
+
+    /// Marks its decoded rollups with [`GroupPair::buckets`].
     pub fn mark_buckets(&mut self) {
         let Some(bounds) = self.buckets.clone().map(std::sync::Arc::new) else { return };
-        for version in [&mut self.current, &mut self.baseline].into_iter().chain(&mut self.concurrent) {
-            let rollups = version.total.iter_mut().chain(version.routes.values_mut());
+        for group in [&mut self.current, &mut self.baseline].into_iter().chain(&mut self.concurrent) {
+            let rollups = group.total.iter_mut().chain(group.routes.values_mut());
             rollups.for_each(|rollup| rollup.0.mark_buckets(&bounds));
         }
     }
 
-    /// Returns the totals, routes and periods of all versions.
+    /// Returns the totals, routes and periods of all groups.
     pub(super) fn rollups_mut(&mut self) -> Vec<&mut Rollup> {
         let mut all = Vec::new();
-        for version in [&mut self.current, &mut self.baseline].into_iter().chain(&mut self.concurrent) {
-            all.extend(version.total.iter_mut().chain(version.routes.values_mut()).map(|rollup| &mut rollup.0));
-            all.extend(version.periods.values_mut().flat_map(|periods| &mut periods.0));
+        for group in [&mut self.current, &mut self.baseline].into_iter().chain(&mut self.concurrent) {
+            all.extend(group.total.iter_mut().chain(group.routes.values_mut()).map(|rollup| &mut rollup.0));
+            all.extend(group.periods.values_mut().flat_map(|periods| &mut periods.0));
         }
         all
     }
@@ -65,28 +96,33 @@ fn serialize_caveats<S: Serializer>(caveats: &Caveats, serializer: S) -> Result<
     object.end()
 }
 
-/// The events of one version. No rollup is empty.
+/// The events of one group. No rollup is empty.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct VersionRollups {
-    /// The value of the label.
+pub struct GroupRollups {
+    /// Its value of the label, or words that name its time.
     pub version: String,
-    /// `None` if the version has no events.
+    /// `None` if the group has no events.
     pub total: Option<EncodedRollup>,
     /// They may have events that arrived after `total` was read.
     pub routes: BTreeMap<String, EncodedRollup>,
-    /// Whether some events of the app count in `(other)` instead of their route or version.
+    /// Whether some events of the app count in `(other)` instead of their route or label.
     pub has_overflow: bool,
     /// The windows that have events, in ms since the Unix epoch.
     pub windows_ms: Vec<Range<u64>>,
     /// The busiest routes in equal periods, and with the empty name the total.
     #[serde(default)]
     pub periods: BTreeMap<String, EncodedPeriods>,
-    /// The requests that the app lacks in the time of the version. Any of them may belong to any of its routes.
+    /// The requests that the app lacks in the time of the group. Any of them may belong to any of its routes.
     #[serde(default, skip_serializing_if = "Missing::is_empty")]
     pub missing: Missing,
 }
 
-impl VersionRollups {
+impl GroupRollups {
+    /// Returns the length of its windows together, in ms.
+    pub fn active_ms(&self) -> u64 {
+        self.windows_ms.iter().map(|window| window.end - window.start).sum()
+    }
+
     /// Returns a route, or for the empty name the total.
     pub(super) fn row(&self, route: &str) -> Option<Row<'_>> {
         let whole = if route.is_empty() { self.total.as_ref() } else { self.routes.get(route) };

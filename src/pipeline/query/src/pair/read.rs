@@ -1,6 +1,6 @@
-//! Reads two versions of an app, and finds out whether they ran side by side.
+//! Reads two groups of an app's events, and finds out whether they ran side by side.
 
-use super::rollups::{EncodedPeriods, EncodedRollup, VersionPair, VersionRollups};
+use super::rollups::{EncodedPeriods, EncodedRollup, GroupPair, GroupRollups};
 use crate::error::{Error, InvalidParameter};
 use crate::execute::Query;
 use crate::lacks::{Lacks, Within};
@@ -11,7 +11,9 @@ use crate::response::AsOf;
 use crate::scan::accumulator::{Criterion, Ranking, Reduction, SmallSeries};
 use crate::scan::{PERIODS_MAX, Scan};
 use futures::future::BoxFuture;
-use hourmark_model::domain::{AppId, Label, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic};
+use hourmark_model::domain::{
+    AppId, EventTime, Label, LabelName, LabelValue, MINUTES, Minute, ROUTES_MAX, Resolution, Statistic,
+};
 use hourmark_result_rows::{Caveats, Missing, Times};
 use hourmark_scan::{AppFilter, LabelFilter, RouteFilter, Spans, TimeFilter};
 use std::ops::Range;
@@ -22,48 +24,104 @@ const COMPARED_ROUTES_MAX: usize = 3 * ROUTES_MAX;
 /// Periods are kept for this many of the busiest routes. With few requests, the test for independent requests is the stricter one.
 const TIMED_ROUTES_MAX: usize = 100;
 
-/// The periods of a version by itself, which should outlast its slow phases, and of versions that share those phases.
+/// The periods of a group by itself, which should outlast its slow phases, and of groups that share those phases.
 const SEPARATE_PERIODS: u32 = 24;
 const PAIRED_PERIODS: u32 = 60;
 
-/// Versions ran side by side if this share of the new one's requests have a counterpart in the same period.
+/// Groups ran side by side if this share of the new one's requests have a counterpart in the same period.
 const PAIRED_SHARE_MIN: f64 = 0.8;
 
 /// A request of the baseline is the counterpart of at most this many, so that one forgotten instance does not become the baseline.
 const COUNTERPARTS_MAX: u64 = 10;
 
-/// The windows in which a version has events, each with its count.
+/// The windows in which a group has events, each with its count.
 type Windows = Vec<(Range<Minute>, u64)>;
 
-/// What the scans of one version share.
+/// The two groups of events that a comparison is about.
+#[derive(Debug, Clone)]
+pub struct Groups {
+    /// Their app.
+    pub app: AppId,
+    /// The labels that the events of both have.
+    pub labels: Vec<Label>,
+    /// What tells them apart.
+    pub division: Division,
+}
+
+/// How events are divided into a baseline and a new group.
+#[derive(Debug, Clone)]
+pub enum Division {
+    /// By two values of a label, the baseline first.
+    Values(LabelName, [LabelValue; 2]),
+    /// Into those before and those after a moment. A window that has the moment within it belongs to neither.
+    At(EventTime),
+}
+
+/// What the scans of one group share.
 struct Reader<'a> {
     query: &'a Query,
     app: &'a AppId,
-    version: &'a Label,
+    name: String,
+    labels: LabelFilter,
+    /// The time in which it can have events.
+    period: Range<Minute>,
     times: &'a TimeFilter,
     consistency: &'a Consistency,
 }
 
+impl Groups {
+    /// Returns the name, the labels and the time of each group, the baseline first.
+    fn sides(&self, period: &Range<Minute>, window: Resolution) -> [(String, LabelFilter, Range<Minute>); 2] {
+        let filter = |own: Option<Label>| LabelFilter::new(self.labels.iter().cloned().chain(own).collect(), None);
+        match &self.division {
+            Division::Values(name, values) => values
+                .clone()
+                .map(|value| (value.to_string(), filter(Some(Label { name: name.clone(), value })), period.clone())),
+            Division::At(at) => {
+                let [end, start] = [window.floor(*at), window.ceil(*at)];
+                let within = |border: Minute| border.clamp(period.start, period.end);
+                [
+                    (format!("before {end}"), filter(None), period.start..within(end)),
+                    (format!("since {start}"), filter(None), within(start)..period.end),
+                ]
+            }
+        }
+    }
+}
+
 impl Query {
-    /// Reads the totals and all routes of a baseline and a new version, which `versions` has in this order.
-    pub fn version_pair<'a>(
+    /// Reads the totals of two groups, and all their routes if those are stored with their labels.
+    pub fn group_pair<'a>(
         &'a self,
-        app: &'a AppId,
-        versions: [&'a Label; 2],
+        groups: &'a Groups,
         range: &'a TimeRange,
         window: Resolution,
         consistency: &'a Consistency,
-    ) -> BoxFuture<'a, Result<(VersionPair, Option<AsOf>), Error>> {
+    ) -> BoxFuture<'a, Result<(GroupPair, Option<AsOf>), Error>> {
         Box::pin(async move {
-            let period = range.period(window);
+            let (app, period) = (&groups.app, range.period(window));
             let times = &range.times_in(&period, window.into());
-            let [old, new] = versions.map(|version| Reader { query: self, app, version, times, consistency });
-            let (new_windows, as_of) = new.windows(&period, window).await?;
-            let (old_windows, _) = old.windows(&period, window).await?;
-            let [old_span, mut new_span] =
-                [&old_windows, &new_windows].map(|windows| span_of(windows).unwrap_or(period.clone()));
-            let is_paired = if new_windows.iter().any(|(window, _)| window.end.0 - window.start.0 > 1) {
-                // The range was read in hours, but the new version's part of it may be short enough for minutes.
+            let [old, new] = groups.sides(&period, window).map(|(name, labels, period)| Reader {
+                query: self,
+                app,
+                name,
+                labels,
+                period,
+                times,
+                consistency,
+            });
+            let (new_windows, as_of) = new.windows(&new.period, window).await?;
+            let (old_windows, _) = old.windows(&old.period, window).await?;
+            let old_span = span_of(&old_windows).unwrap_or(old.period.clone());
+            let mut new_span = span_of(&new_windows).unwrap_or(new.period.clone());
+            let (group_by, at) = match &groups.division {
+                Division::Values(name, _) => (Some(name.to_string()), None),
+                Division::At(at) => (None, Some(at.to_string())),
+            };
+            let is_paired = if at.is_some() {
+                false
+            } else if new_windows.iter().any(|(window, _)| window.end.0 - window.start.0 > 1) {
+                // The range was read in hours, but the new group's part of it may be short enough for minutes.
                 let (old_minutes, _) = old.windows(&new_span, Resolution::Minute).await?;
                 let (new_minutes, _) = new.windows(&new_span, Resolution::Minute).await?;
                 new_span = span_of(&new_minutes).unwrap_or(new_span);
@@ -74,23 +132,29 @@ impl Query {
             let current = new.rollups(&new_span, if is_paired { PAIRED_PERIODS } else { SEPARATE_PERIODS }).await?;
             let baseline = old.rollups(&old_span, SEPARATE_PERIODS).await?;
             let totals = current.total.iter().chain(&baseline.total);
-            let mut pair = VersionPair {
-                buckets: totals.filter_map(|total| total.0.buckets().cloned()).reduce(|all, next| all.union(&next)),
-                app_id: app.to_string(),
-                times: Times::from(&period),
+            let buckets = totals.filter_map(|total| total.0.buckets().cloned()).reduce(|all, next| all.union(&next));
+            let both = [
+                GroupRollups { windows_ms: self.so_far_ms(&old_windows, times), ..baseline },
+                GroupRollups { windows_ms: self.so_far_ms(&new_windows, times), ..current },
+            ];
+            let mut pair = GroupPair {
+                group_by,
+                at,
+                lacks_routes: !new.has_routes(),
                 caveats: Caveats {
                     cut: range.cut(window),
                     selected: range.selected(window.into()),
                     ..Caveats::default()
                 },
-                relative_accuracy: self.settings().sketch.relative_accuracy(),
-                current: VersionRollups { windows_ms: self.so_far_ms(&new_windows, times), ..current },
-                baseline: VersionRollups { windows_ms: self.so_far_ms(&old_windows, times), ..baseline },
                 concurrent: if is_paired { Some(old.rollups(&new_span, PAIRED_PERIODS).await?) } else { None },
+                buckets,
+                ..GroupPair::new(app.as_str(), Times::from(&period), both, self.settings().sketch.relative_accuracy())
             };
-            self.mark_sides(app, [old_span.clone(), new_span.clone()], pair.rollups_mut(), consistency).await?;
+            if !(old_span.is_empty() || new_span.is_empty()) {
+                self.mark_sides(app, [old_span.clone(), new_span.clone()], pair.rollups_mut(), consistency).await?;
+            }
             // A new version may have lost all of its first or latest requests, so its time is not only that of its events.
-            let since_deploy = new_span.start.min(old_span.end)..period.end;
+            let since_deploy = new_span.start.min(old_span.end).max(new.period.start)..period.end;
             new.find_missing(&mut pair.current, since_deploy).await?;
             old.find_missing(&mut pair.baseline, old_span).await?;
             if let Some(concurrent) = &mut pair.concurrent {
@@ -124,6 +188,7 @@ impl Reader<'_> {
             let starts = (period.start.0 / step * step..period.end.0).step_by(step as usize);
             let all: Vec<_> = starts
                 .map(|start| Minute(start).max(period.start)..Minute(start.saturating_add(step)).min(period.end))
+                .filter(|window| !window.is_empty())
                 .collect();
             match self.query.run_scan(self.scan(Spans(all.clone()), Reduction::Totals), self.consistency).await {
                 // Only a scan finds out whether each hour has minutes.
@@ -137,7 +202,7 @@ impl Reader<'_> {
         }
     }
 
-    async fn rollups(&self, span: &Range<Minute>, period_count: u32) -> Result<VersionRollups, Error> {
+    async fn rollups(&self, span: &Range<Minute>, period_count: u32) -> Result<GroupRollups, Error> {
         let busiest_first = Ranking {
             period: 0,
             criterion: Some(Criterion::Latency(Statistic::Count)),
@@ -146,11 +211,17 @@ impl Reader<'_> {
             small_series: SmallSeries::KEPT,
             apps_max: COMPARED_ROUTES_MAX,
         };
-        let scan =
-            Scan { routes: RouteFilter::Each, ..self.scan(Spans(vec![span.clone()]), Reduction::TopK(busiest_first)) };
+        let scan = match self.has_routes() {
+            _ if span.is_empty() => return Ok(GroupRollups { version: self.name.clone(), ..GroupRollups::default() }),
+            true => Scan {
+                routes: RouteFilter::Each,
+                ..self.scan(Spans(vec![span.clone()]), Reduction::TopK(busiest_first))
+            },
+            false => self.scan(Spans(vec![span.clone()]), Reduction::Totals),
+        };
         let (mut found, _) = self.query.run_scan(scan.clone(), self.consistency).await?;
         if found.series_count > COMPARED_ROUTES_MAX as u64 {
-            let why = format!("a version has more than {COMPARED_ROUTES_MAX} routes: use a shorter time range");
+            let why = format!("a group has more than {COMPARED_ROUTES_MAX} routes: use a shorter time range");
             return Err(InvalidParameter::new("from", why).into());
         }
         let timed = found
@@ -167,8 +238,8 @@ impl Reader<'_> {
             let (_, rollup) = series.rollups.pop()?;
             Some((series.route?.to_string(), EncodedRollup(rollup)))
         });
-        Ok(VersionRollups {
-            version: self.version.value.to_string(),
+        Ok(GroupRollups {
+            version: self.name.clone(),
             total: found.totals.pop().map(|(_, rollup)| EncodedRollup(rollup)),
             routes: routes.collect(),
             has_overflow: found.has_overflow,
@@ -178,9 +249,12 @@ impl Reader<'_> {
         })
     }
 
-    async fn find_missing(&self, version: &mut VersionRollups, span: Range<Minute>) -> Result<(), Error> {
-        let counted = version.total.as_ref().map_or(0, |total| total.0.count());
-        version.missing = self.lacks(span).await?.missing(Within::default(), counted);
+    async fn find_missing(&self, group: &mut GroupRollups, span: Range<Minute>) -> Result<(), Error> {
+        let counted = group.total.as_ref().map_or(0, |total| total.0.count());
+        // The hours that its labels leave out show no events, so they can lie outside its span.
+        let has_labels_apart = self.labels.is_combined()
+            && self.lacks(self.period.clone()).await?.missing(Within::default(), counted).has_labels_apart;
+        group.missing = Missing { has_labels_apart, ..self.lacks(span).await?.missing(Within::default(), counted) };
         Ok(())
     }
 
@@ -188,9 +262,13 @@ impl Reader<'_> {
         self.query.lacks_in(&[AppFilter::named(self.app)], span, self.times, self.consistency).await
     }
 
+    fn has_routes(&self) -> bool {
+        self.labels.names().all(LabelName::is_version)
+    }
+
     fn scan(&self, periods: Spans, reduction: Reduction) -> Scan {
         let scan = Scan::new(vec![AppFilter::named(self.app)], periods, reduction);
-        Scan { labels: LabelFilter::One(self.version.clone()), times: self.times.clone(), ..scan }
+        Scan { labels: self.labels.clone(), times: self.times.clone(), ..scan }
     }
 }
 
@@ -205,6 +283,6 @@ fn ran_side_by_side(old: &Windows, new: &Windows, span: &Range<Minute>) -> bool 
     };
     let paired: u64 =
         periods.0.iter().map(|period| count_in(new, period).min(COUNTERPARTS_MAX * count_in(old, period))).sum();
-    // Within a single window, one version may just as well have followed the other.
+    // Within a single window, one group may just as well have followed the other.
     new.len() > 1 && paired as f64 >= PAIRED_SHARE_MIN * new.iter().map(|(_, count)| count).sum::<u64>() as f64
 }

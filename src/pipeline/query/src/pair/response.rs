@@ -1,6 +1,6 @@
-//! The JSON response that compares two versions. Pure.
+//! The JSON response that compares two groups. Pure.
 
-use super::rollups::{VersionPair, VersionRollups};
+use super::rollups::{GroupPair, GroupRollups};
 use crate::judge::Judge;
 use crate::noise::Noise;
 use crate::request::measures::Measures;
@@ -18,7 +18,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use utoipa::ToSchema;
 
-/// Two versions of an app in the same time range.
+/// Two groups of an app's events. The descriptions of its fields call each group a version, which is the usual case.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct CompareResponse {
     /// The time range that the result covers, in UTC.
@@ -26,10 +26,21 @@ pub struct CompareResponse {
     pub times: Times,
     /// The app.
     pub app_id: String,
-    /// The new version.
+    /// The new version, or the new value of `group_by`. With `at`, it is `since` and a time.
     pub version: String,
-    /// The version that it is compared with.
+    /// What it is compared with. With `at`, it is `before` and a time.
     pub baseline: String,
+    /// The label whose values are compared. Present without `at`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub group_by: Option<String>,
+    /// Present with `at`: that moment, in UTC.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false, format = DateTime)]
+    pub at: Option<String>,
+    /// Present and true if a label other than `version` selects the events. Routes are not stored with it, so `routes` is empty.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_routes: bool,
     /// Whether the versions ran at the same time. `verdicts` and `significant` then compare them minute by minute, and ignore the
     /// baseline's other events.
     pub side_by_side: bool,
@@ -142,9 +153,12 @@ struct Line<'a> {
 }
 
 impl CompareResponse {
-    /// Compares two versions.
-    pub fn new(pair: VersionPair, measures: &Measures, sketch: &SketchConfig) -> CompareResponse {
-        let VersionPair { app_id, times, caveats, current, baseline, concurrent, .. } = pair;
+    /// Compares two groups.
+    pub fn new(pair: GroupPair, measures: &Measures, sketch: &SketchConfig) -> CompareResponse {
+        let GroupPair { app_id, group_by, at, lacks_routes, times, caveats, current, baseline, concurrent, .. } = pair;
+        // The times before and after a moment can differ in length, which is no change of the traffic.
+        let span_ratio =
+            if at.is_some() { current.active_ms() as f64 / baseline.active_ms().max(1) as f64 } else { 1.0 };
         let tested = concurrent.as_ref().unwrap_or(&baseline);
         // Also returns what a route adds to the verdict on the whole version.
         let compare = |route: &str, threshold: Threshold, mix: Option<&RouteMix<'_>>| {
@@ -152,7 +166,7 @@ impl CompareResponse {
             let now = current.row(route);
             let change = before.zip(now).map(|(before, now)| {
                 let noise = Noise::between(before, now, Threshold::SINGLE, sketch);
-                measures.compare(Judge::new(before.0, &noise, [baseline.missing, current.missing]), 1.0)
+                measures.compare(Judge::new(before.0, &noise, [baseline.missing, current.missing]), span_ratio)
             });
             let paired = concurrent.as_ref().and_then(|concurrent| concurrent.row(route));
             let missing = [paired.map_or(baseline.missing, |_| tested.missing), current.missing];
@@ -190,6 +204,9 @@ impl CompareResponse {
             app_id,
             version: current.version,
             baseline: baseline.version,
+            group_by,
+            at,
+            lacks_routes,
             side_by_side: concurrent.is_some(),
             total,
             routes,
@@ -265,12 +282,8 @@ impl Differences {
     }
 }
 
-fn route_mix<'a>(
-    before: &'a VersionRollups,
-    now: &'a VersionRollups,
-    sketch: &'a SketchConfig,
-) -> Option<RouteMix<'a>> {
-    let strata = |version: &'a VersionRollups| {
+fn route_mix<'a>(before: &'a GroupRollups, now: &'a GroupRollups, sketch: &'a SketchConfig) -> Option<RouteMix<'a>> {
+    let strata = |version: &'a GroupRollups| {
         Some((&version.total.as_ref()?.0, version.routes.iter().map(|(name, rollup)| (name, &rollup.0)).collect()))
     };
     RouteMix::new(strata(before)?, strata(now)?, sketch)
@@ -304,35 +317,26 @@ impl Row for Line<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::pair::EncodedRollup;
     use crate::request::measures::MeasureParameters;
-    use crate::versions::EncodedRollup;
     use hourmark_model::domain::{Minute, NS_PER_MS, Outcome, ResponseTime, Rollup};
     use hourmark_result_rows::Missing;
 
     /// The total and each route have 1,000 events.
-    fn version(routes: usize, errors: usize, ms: u64) -> VersionRollups {
+    fn version(routes: usize, errors: usize, ms: u64) -> GroupRollups {
         let mut rollup = Rollup::default();
         for (status, count) in [(200, 1000 - errors), (500, errors)] {
             let values = std::iter::repeat_n(ResponseTime(ms * NS_PER_MS), count);
             rollup.record_with(Outcome::new(Some(status), None), values, 0, &SketchConfig::default());
         }
         let routes = (0..routes).map(|route| (format!("/{route}"), EncodedRollup(rollup.clone()))).collect();
-        VersionRollups { routes, total: Some(EncodedRollup(rollup)), ..VersionRollups::default() }
+        GroupRollups { routes, total: Some(EncodedRollup(rollup)), ..GroupRollups::default() }
     }
 
-    fn compare(baseline: VersionRollups, current: VersionRollups) -> CompareResponse {
+    fn compare(baseline: GroupRollups, current: GroupRollups) -> CompareResponse {
         let sketch = SketchConfig::default();
         let times = Times::from(&(Minute(0)..Minute(1)));
-        let pair = VersionPair {
-            buckets: None,
-            app_id: "shop".into(),
-            times,
-            caveats: Caveats::default(),
-            relative_accuracy: 0.01,
-            current,
-            baseline,
-            concurrent: None,
-        };
+        let pair = GroupPair::new("shop", times, [baseline, current], 0.01);
         CompareResponse::new(pair, &Measures::parse(None, &MeasureParameters::default(), &sketch).unwrap(), &sketch)
     }
 
@@ -354,7 +358,7 @@ mod tests {
             let route = large.routes["/0"].0.clone();
             let total = &mut large.total.as_mut().unwrap().0;
             (0..999).for_each(|_| total.merge(&route, &SketchConfig::default()));
-            VersionRollups { missing: Missing { lost, ..Missing::default() }, ..large }
+            GroupRollups { missing: Missing { lost, ..Missing::default() }, ..large }
         };
         for (lost, reason) in [(1, None), (100, Some(UndecidedReason::LostRequests))] {
             let response = compare(with_lost(0), with_lost(lost));
