@@ -1,7 +1,8 @@
-//! Keeps the list from calling an app healthy whose lost requests or unknown outcomes could be a problem.
+//! Keeps the list from calling an app healthy whose lost or unread requests or unknown outcomes could be a problem.
 
 use crate::response::{AttentionResponse, UncheckedApps};
 use hourmark_model::domain::{AppId, EventTime, Minute};
+use hourmark_model::format::PrometheusSource;
 use hourmark_query::Query;
 use hourmark_query::error::Error;
 use hourmark_query::lacks::Within;
@@ -22,8 +23,8 @@ const HARMLESS_ONE_IN: u64 = 100;
 const NAMED_MAX: usize = 5;
 
 impl AttentionResponse {
-    /// Adds the recent losses of these apps, and counts an app as unchecked if they could hide a problem. `query` must have read the apps
-    /// in the hours before `at`.
+    /// Counts an app as unchecked if its source lags, or if its recent losses could hide a problem. `query` must have read the apps in the
+    /// hours before `at`.
     pub async fn add_losses(
         &mut self,
         query: &Query,
@@ -34,13 +35,17 @@ impl AttentionResponse {
         let now = Minute::at(at).0;
         let recent = Spans(vec![Minute(now.saturating_sub(RECENT_MINUTES))..Minute(now + 1)]);
         let lacks = query.lacks(apps, &recent, &TimeFilter::default(), consistency).await?;
+        let lags = |app: &&AppId| {
+            let read_until = lacks.read_until(Within { app: Some(app), place: None });
+            read_until.is_some_and(|until| at.0.saturating_sub(until.0) > PrometheusSource::LAG_MS_MAX)
+        };
+        self.add_unchecked(lacks.apps().filter(lags).map(AppId::to_string).collect(), "were not read by their source");
         if lacks.lost(Within::default()) == 0 {
             return Ok(());
         }
         let (found, _) = query.run_scan(Scan::new(apps.to_vec(), recent, Reduction::Apps), consistency).await?;
         let counts = BTreeMap::from_iter(found.series.iter().filter_map(|one| Some((&one.app, one.of(0)?.count()))));
         let may_hide_problem = |app: &&AppId| {
-            // A lagging source has a notice of its own.
             let missing = Missing { lost: lacks.lost(Within { app: Some(app), place: None }), ..Missing::default() };
             let harmless = counts.get(app).map_or(0, |count| count / HARMLESS_ONE_IN);
             decide(|case| !case.is_worst() || case.added(missing) <= harmless).is_err()

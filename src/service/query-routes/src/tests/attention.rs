@@ -4,7 +4,7 @@ use super::Router as _;
 use axum::body::Body;
 use axum::http::{Request, header};
 use hourmark_model::domain::{Details, Event, Hour, Minute, Outcome, ResponseTime};
-use hourmark_query_testing::Fake;
+use hourmark_query_testing::{Fake, app};
 use hourmark_server_testing::{ask, send};
 use serde_json::json;
 
@@ -30,7 +30,7 @@ fn fake() -> Fake {
 async fn the_most_severe_app_comes_first_in_json_and_csv() {
     let router = fake().router();
     let cart = json!({"app_id": "=cart", "problem": "failing", "since": "2026-11-22T20:28:00Z", "began_earlier": false, "origin": null,
-        "route": "/pay", "of_route": false, "usual": null, "id": null, "cause": null, "on_all_routes": false, "deploy": null,
+        "route": "/pay", "of_route": false, "usual": null, "id": null, "measured_at": "2026-11-22T20:30:00Z", "cause": null, "on_all_routes": false, "deploy": null,
         "current": {"count": 30, "error_rate": 1.0, "p95_ms": 2.0, "p99_ms": 2.0, "rejection_rate": 0.0}, "detail": "100% errors (mostly 500)",
         "summary": "=cart has been failing since 20:28 UTC, on /pay: 100% errors (mostly 500)."});
     assert_eq!(
@@ -65,6 +65,18 @@ async fn parameters_select_the_apps_and_the_time() {
     for parameters in ["at=soon", "limit=1001", "app_id=a&prefix=a", "last=1h"] {
         let seen = ask(&router, &format!("/v1/attention?{parameters}")).await;
         assert_eq!(seen.refusal(), (400, "bad_parameter".to_owned()), "{parameters}");
+    }
+}
+
+#[tokio::test]
+async fn the_apps_of_a_lagging_source_are_unchecked() {
+    let mut fake = fake();
+    let read_until = |minute| Minute(Minute::of(HOUR).0 + minute).start();
+    fake.sources = vec![(app("shop"), read_until(20)), (app("mail"), read_until(29))];
+    let router = fake.router();
+    assert_eq!(ask(&router, "/v1/attention").await.json()["unchecked"]["apps"], json!(["shop"]));
+    for checked in ["app_id=mail", "at=-9m"] {
+        assert_eq!(ask(&router, &format!("/v1/attention?{checked}")).await.json().get("unchecked"), None, "{checked}");
     }
 }
 

@@ -87,6 +87,5 @@ export function outlookOf(attention) {
 function doubtAbout({ at }) {
   if (health.error || health.viewError) return `Problems have not been checked since ${recentTime(Date.parse(at))}.`;
   if (session.outage || session.isLocal) return "Problems cannot be checked, because the latest events are unavailable.";
-  if (health.warnings?.some(({ code }) => code === "source_lagging")) return "A source is behind, so its apps are not checked. See the Cluster view.";
   return rejectionsText() && "Some writes are rejected, so problems may be missing. See the Cluster view.";
 }
