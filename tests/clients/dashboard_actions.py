@@ -167,8 +167,8 @@ def a_mute_of_one_problem_is_named_and_promises_nothing_about_others(page, url):
     page.get_by_text("Mute this problem").click()
     press(page, "Until unmuted")
     expect(outcome(page)).to_have_text("Muted this problem until unmuted.")
-    mutes = page.locator(".history li", has_text="Now").locator("p")
-    expect(mutes).to_have_text([re.compile(r"^Muted until [^(]+: cart$"), "Muted (only the problem “failing” of /me): cart"])
+    mutes = page.locator(".notice.muted > span")
+    expect(mutes).to_contain_text(["for cart are muted until", "for the problem “failing” of /me of cart are muted."])
     for left in 1, 0:
         page.locator(".notice.muted").first.get_by_role("button", name="Unmute").dblclick()
         expect(outcome(page)).to_have_text("Removed 1 mute.")

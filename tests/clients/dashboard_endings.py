@@ -213,6 +213,12 @@ def a_closed_incident_stays_closed_after_restarts_and_the_recovery_of_two_others
     expect(problems(page).get_by_role("listitem")).to_contain_text(["“Rejecting” of /ping was closed by Ann"] * len(LIMITED))
 
 
+def a_past_list_from_the_records_lacks_the_numbers_of_the_recovery(page, node):
+    hourmark(node.url, "settings", "--minute-retention", "off")
+    visit(page, f"{node.url}/#app=orders&from={iso(at(-30))}&to={iso(at(OUTAGE_END))}")
+    expect(problems(page).locator(".evidence b")).to_have_text(re.compile("^80% errors"))
+
+
 TESTS = [
     the_overview_names_closed_incidents_whose_problems_last,
     a_shared_fault_says_how_many_of_its_apps_are_muted_or_acknowledged,
@@ -221,4 +227,5 @@ TESTS = [
     an_open_incident_has_its_current_number,
     a_range_that_ends_in_an_outage_agrees_with_the_map_and_has_no_later_acknowledgement,
     a_closed_incident_stays_closed_after_restarts_and_the_recovery_of_two_others,
+    a_past_list_from_the_records_lacks_the_numbers_of_the_recovery,
 ]

@@ -82,7 +82,8 @@ def six_hours_end_with_the_range_and_lead_to_the_whole_day(page, url):
 def a_local_day_has_all_its_hours(page, url):
     page.goto(f"{url}/#app=steady&tz=America/Los_Angeles&from={iso(START + 7 * HOUR)}&to={iso(START + DAY + 7 * HOUR)}")
     expect(table(page, "By hour").get_by_role("rowheader")).to_have_text([f"{hour % 24:02}:00" for hour in range(7, 26)])
-    expect(page.get_by_text("All hours of the time range that have requests.")).to_be_visible()
+    expect(page.get_by_text("All hours with requests in the time range.")).to_be_visible()
+    expect(page.get_by_label("Date", exact=True)).to_have_value("")
     loaded(page)
     assert downloaded_count(page, "Download hours as CSV") == 19
 

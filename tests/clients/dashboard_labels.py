@@ -2,6 +2,7 @@
 
 import csv
 import re
+from urllib.parse import parse_qs, urlsplit
 
 from browsing import DAY, HOUR, MINUTE, Event, chart, click, hourmark, iso, loaded, names, now, send, tile
 from dashboard_incidents import link_state
@@ -47,9 +48,9 @@ def a_click_filters_the_page_and_its_downloads(page, url):
     click(page, ODD_POD)
     expect(tile(page, "Error rate")).to_have_text("25%")
     assert link_state(page)["label"] == f"instance:{ODD_POD}"
-    expect(page.get_by_text("no breakdown by route or version or environment")).to_be_visible()
+    expect(page.get_by_text("Only version can be combined with routes.")).to_be_visible()
     expect(table(page, "By hour")).to_be_visible()
-    expect(page.get_by_role("table")).to_have_count(2)
+    expect(table(page, "Routes")).to_have_count(0)
     assert downloaded_count(page, "Download CSV") == 400
     page.get_by_role("link", name="Remove the filter").click()
     click(page, "1.10")
@@ -60,6 +61,60 @@ def a_click_filters_the_page_and_its_downloads(page, url):
     click(page.get_by_role("navigation"), "Apps")
     expect(table(page, "Apps")).to_be_visible()
     assert "label" not in link_state(page)
+
+
+def several_labels_filter_together(page, url):
+    page.goto(f"{url}/#app=orders&tab=labels&{RANGE}")
+    click(page, ODD_POD)
+    expect(names(table(page, "By environment"))).to_have_text(["staging"])
+    click(table(page, "By version"), "1.10")
+    assert parse_qs(urlsplit(page.url).fragment)["label"] == [f"instance:{ODD_POD}", "version:1.10"]
+    page.reload()
+    expect(page.locator(".filter")).to_contain_text([f"instance: {ODD_POD}", "version: 1.10"])
+    expect(tile(page, "Error rate")).to_have_text("50%")
+    loaded(page)
+    assert downloaded_count(page, "Download CSV") == 200
+    # The table of a label applies only the other filters.
+    assert downloaded_count(page, "Download the version table as CSV") == 400
+    click(table(page, "By instance"), "pod-1")
+    expect(page.locator(".filter")).to_contain_text(["instance: pod-1", "version: 1.10"])
+    expect(tile(page, "Error rate")).to_have_text("0%")
+    page.locator(".filter", has_text="instance").click()
+    page.get_by_role("combobox", name="Split charts by").select_option("environment")
+    click(page.locator(".lines"), "staging")
+    expect(page.locator(".filter")).to_contain_text(["version: 1.10", "environment: staging"])
+    page.goto(f"{page.url}&route=/pay")
+    expect(page.locator(".filter")).to_contain_text(["version: 1.10"])
+    expect(page.locator(".filter")).to_have_count(1)
+
+
+def hours_that_a_combination_lacks_are_named_and_are_not_zero(page, url):
+    # In the middle hour, the instances are too many to be stored together with the region.
+    first = START - 4 * HOUR
+    pods = [(0, 1), (1, 300), (2, 1)]
+    labels = [(hour, {"region": "eu", "instance": f"pod-{number}"}) for hour, count in pods for number in range(count)]
+    send(url, [Event("crowded", first + hour * HOUR, 5, 200, labels=own) for hour, own in labels] * 3)
+    left_out = re.compile(f"Left out: .*{iso(first + HOUR)[11:16]} – .*when “instance” was not stored together")
+    link = f"{url}/#app=crowded&tz=UTC&label=region:eu"
+    period = f"from={iso(first)}&to={iso(first + 3 * HOUR)}"
+
+    def read_middle_hour():
+        loaded(page)
+        area = chart(page, "Rate").locator(".u-over")
+        area.hover(position={"x": area.bounding_box()["width"] / 2, "y": 20})
+        return chart(page, "Rate").locator(".tooltip")
+
+    page.goto(f"{link}&label=instance:pod-0&date={iso(first + HOUR)[:10]}&{period}")
+    expect(page.locator(".notice.lacks")).to_have_text(left_out)
+    expect(page.locator(".hours")).to_contain_text(left_out)
+    expect(read_middle_hour()).to_contain_text(re.compile(r"\(incomplete\).*Requests –"))
+    page.goto(f"{link}&split=instance&{period}")
+    for place in page.locator(".charts ~ .lines"), page.locator(".card", has=table(page, "By instance")):
+        expect(place).to_contain_text(left_out)
+    expect(read_middle_hour()).to_contain_text("pod-0 –")
+    page.goto(f"{link}&label=instance:pod-0&from={iso(first + HOUR)}&to={iso(first + 2 * HOUR)}")
+    expect(page.get_by_role("heading", name="No results for these labels")).to_be_visible()
+    expect(page.locator(".notice.lacks")).to_have_text(left_out)
 
 
 def a_link_without_a_tab_opens_the_one_that_it_is_about(page, url):
@@ -159,6 +214,8 @@ def mixed_environments_are_reported_and_split_ones_can_be_selected(page, url):
 
 TESTS = [
     a_click_filters_the_page_and_its_downloads,
+    several_labels_filter_together,
+    hours_that_a_combination_lacks_are_named_and_are_not_zero,
     a_link_without_a_tab_opens_the_one_that_it_is_about,
     the_newest_version_is_compared_with_the_previous_one,
     a_canary_is_the_new_version_long_after_its_deploy,

@@ -75,7 +75,7 @@ function covers(mute, app) {
 }
 
 /** @param {Mute} mute @param {Finding} finding */
-export function hides(mute, { app_id: app, problem, route, notice }) {
+function hides(mute, { app_id: app, problem, route, notice }) {
   if (!mute.problem && !mute.route) return covers(mute, app);
   return covers(mute, app) && !notice && (mute.problem ?? problem) === problem && (mute.route ?? route) === route;
 }

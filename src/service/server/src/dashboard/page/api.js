@@ -1,5 +1,7 @@
 // Sends requests to the node, with the API key if there is one. Without a majority, queries fall back to the node's local data.
 
+import { queryString } from "./state.js";
+
 /** Several clusters may be behind one proxy. */
 export const KEY_ITEM = `hourmark-key:${location.pathname}`;
 const RESPONSE_MS_MAX = 60_000;
@@ -87,9 +89,7 @@ export function serverNow() {
  */
 export async function request(path, params, init) {
   const url = new URL(path, serverUrl());
-  for (const [name, value] of Object.entries(params)) {
-    if (value !== "" && value !== undefined) url.searchParams.set(name, String(value));
-  }
+  url.search ||= queryString(params);
   // With `X-Requested-With`, the node's 401 does not open the browser's login dialog, and a proxy can tell a query from a page load.
   const headers = new Headers({ Accept: "application/json", "X-Requested-With": "fetch", ...init.headers });
   if (session.key) headers.set("Authorization", `Bearer ${session.key}`);

@@ -59,21 +59,6 @@ async function spanOfApps(apps, selection, signal) {
   return { from: isShort ? Date.parse(series.points[0].from) : from, to: Date.parse(series.points[series.points.length - 1].to) };
 }
 
-/** Returns the minute of a time, or its hour if the minutes have expired. @param {number} time @returns {Promise<Span>} */
-async function windowOf(time) {
-  const hour = time - (time % HOUR);
-  /** @type {SeriesResponse | undefined} */
-  const series = await unless(400, query("v1/series", { from: iso(hour), to: iso(hour + HOUR), step: "1m" }));
-  const length = series?.points.length && !series.cut ? MINUTE : HOUR;
-  return { from: time - (time % length), to: time - (time % length) + length };
-}
-
-/** Returns the shortest span of stored windows that has two times. @param {number} first @param {number} last @returns {Promise<Span>} */
-export async function spanOfEvents(first, last) {
-  const [{ from }, { to }] = await Promise.all([windowOf(first), windowOf(last)]);
-  return { from, to };
-}
-
 /** @param {State} state @param {AbortSignal} signal @returns {Promise<Extent>} */
 export async function findExtent(state, signal) {
   const { app, route, label, search } = state;

@@ -88,7 +88,8 @@ function tools(state) {
 /** @param {State} state */
 export function renderHeader(state) {
   Object.assign(document.documentElement.dataset, { theme: state.theme, wall: state.wall });
-  const subject = [state.operation, state.target, state.label, state.route, state.app].filter(Boolean).map(visibleName).join(" · ");
+  const names = [state.operation, state.target, ...state.label.split("\n"), state.route, state.app];
+  const subject = names.filter(Boolean).map(visibleName).join(" · ");
   document.title = `${subject || (VIEW_NAMES[state.view] ?? "Apps")} · Hourmark`;
   const { cluster } = health;
   const verdict = clusterVerdict();

@@ -7,6 +7,7 @@ import { BUCKETS_NOTE, averageAmount, errorRateText, extremeAmount, latencyAmoun
 import { card, head, icon, placeholder, table } from "./components/widgets.js";
 import { iconLink } from "./controls.js";
 import { csvButton, fetchCsv } from "./download.js";
+import { apartText } from "./lacks.js";
 import { DATE_LIMITS, go, isDate, link, selectedSpan, widen } from "./state.js";
 
 /** A whole day would push the rest of an app's page off the second screen. */
@@ -30,15 +31,14 @@ export function hoursSource(state) {
   return {
     key: ["hours", params],
     isOptional: true,
-    load: async signal => ({ params, points: (await ifAvailable(query("v1/series", params, signal)))?.points }),
+    load: async signal => ({ params, ...(await ifAvailable(query("v1/series", params, signal))) }),
   };
 }
 
 /** @param {State} state @param {HoursResult | undefined} hours @param {string} name for the download */
 export function hoursCard(state, hours, name) {
-  const date = selectedDate(state);
   const load = hours?.points?.length ? () => fetchCsv("v1/series", hours.params) : undefined;
-  const controls = [dateControls(date), csvButton("Download hours as CSV", `${date} ${name}`, load)];
+  const controls = [dateControls(state), csvButton("Download hours as CSV", `${selectedDate(state)} ${name}`, load)];
   return h("div.hours", {}, card("By hour (UTC)", controls, hours ? hoursTable(state, hours) : placeholder()));
 }
 
@@ -59,8 +59,9 @@ function utcDate(ms) {
   return iso(ms).slice(0, 10);
 }
 
-/** @param {string} date */
-function dateControls(date) {
+/** @param {State} state */
+function dateControls(state) {
+  const date = selectedDate(state);
   const [previous, next] = [-DAY, DAY].map(shiftMs => utcDate(Date.parse(date) + shiftMs));
   return h(
     "div.segments",
@@ -69,9 +70,8 @@ function dateControls(date) {
     h("input", {
       type: "date",
       "aria-label": "Date",
-      required: true,
       ...DATE_LIMITS,
-      value: date,
+      value: rangeOfTwoDates(state) ? "" : date,
       // Each key changes the field, so a year that is being typed passes through 0002, 0020 and 0202.
       onchange: ({ target }) => {
         if (!isDate(target.value)) return;
@@ -95,11 +95,12 @@ function shownHours(state, points) {
 }
 
 /** @param {State} state @param {HoursResult} hours */
-function hoursTable(state, { points }) {
+function hoursTable(state, hours) {
+  const { points } = hours;
   const date = selectedDate(state);
-  const period = rangeOfTwoDates(state) ? "the time range" : date;
+  const period = rangeOfTwoDates(state) ? "in the time range" : `on ${date}`;
   if (!points) return h("p.remark", {}, "The hours are unavailable at the moment.");
-  if (!points.length) return h("p.remark", {}, `No requests ${period === date ? "on" : "in"} ${period}.`);
+  if (!points.length) return h("p.remark", {}, apartText(hours) ?? `No requests ${period}.`);
   const heads = [head("Hour", ""), HOUR_COLUMNS.map(([label]) => head(label))];
   const shown = shownHours(state, points);
   const isCut = shown.length < points.length;
@@ -108,7 +109,7 @@ function hoursTable(state, { points }) {
     return h("tr", {}, h("th", { scope: "row" }, hour.from.slice(11, 16)), cells);
   });
   const notes = [
-    !isCut && `All hours of ${period} that have requests.`,
+    apartText(hours) ?? (!isCut && `All hours with requests ${period}.`),
     shown.some(hour => spanOf(hour).to > serverNow()) && " The last hour is in progress.",
     shown.some(hour => hour.estimated) && " Counts with ≈ are estimated from sampled requests.",
     shown.some(hour => hour.from_buckets) && ` ${BUCKETS_NOTE}`,

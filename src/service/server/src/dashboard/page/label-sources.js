@@ -4,9 +4,9 @@ import { ifAvailable, query, serverNow } from "./api.js";
 import { DAY, HOUR, MINUTE, iso, localTime, parseLocalTime, spanOf } from "./components/format.js";
 import { rowName } from "./components/ranking.js";
 import { SPLIT_COLORS } from "./components/split.js";
-import { ratesEnd, stepOf } from "./components/timeline.js";
+import { isApart, ratesEnd, stepOf } from "./components/timeline.js";
 import { STEPS, curveStep, rangeParams, rankingParams, rankingSource, readCurves, readRange, rowsOf } from "./sources.js";
-import { canGroupBy, filterOf } from "./state.js";
+import { canGroupBy } from "./state.js";
 
 /** Their tables come first. */
 const STANDARD_LABELS = ["version", "instance", "region", "environment"];
@@ -33,7 +33,7 @@ async function readEnvironments(state, signal) {
  */
 export function labelsSource(state) {
   return {
-    key: ["labels", filterOf(state)?.name, rankingSource(state, "version").key],
+    key: ["labels", state.label, rankingSource(state, "version").key],
     isOptional: true,
     async load(signal) {
       /** @type {LabelsResponse | undefined} */
@@ -57,7 +57,8 @@ export function labelsSource(state) {
  * @param {State} state @returns {Source<VersionsResult>}
  */
 export function versionsSource(state) {
-  const canCompare = canGroupBy(state, "version");
+  // The comparison is by route.
+  const canCompare = canGroupBy(state, "route");
   return {
     key: ["versions", state.app, state.version, state.baseline, canCompare, rangeParams(state, MINUTE)],
     isOptional: true,
@@ -95,7 +96,7 @@ function curveByTime({ top, step }, name) {
   return new Map(curve.map((value, index) => [stepStart(from, step, index), value]));
 }
 
-/** Loads the charts of the first rows of a label's table. @param {State} state @returns {Source<{split?: Split}>} */
+/** Loads the charts of the first rows of a label's table. @param {State} state @returns {Source<DetailData["curves"]>} */
 export function splitSource(state) {
   const ranking = rankingParams(state, state.split);
   return {
@@ -106,22 +107,23 @@ export function splitSource(state) {
         readCurves(state, ranking, { curve, limit: SPLIT_COLORS.length }, curveStep(state), signal);
       const [counts, errors, p95] = (await ifAvailable(Promise.all(["count", "error_rate", "p95"].map(read)))) ?? [];
       const names = counts ? rowsOf(counts.top).map(rowName) : [];
-      if (!names.length) return {};
+      if (!names.length) return { coverage: counts?.top.coverage };
       const range = spanOf(counts.top.curves ?? counts.top);
       const starts = [...curveByTime(counts, names[0]).keys()];
       const spans = starts.map((start, index) => ({ from: Math.max(start, range.from), to: starts[index + 1] ?? range.to }));
       const now = serverNow();
       const readUntil = ratesEnd(counts.top, now, state.app);
+      const steps = spans.map(span => ({ ...stepOf(span, 0, now, readUntil), isMissing: isApart(counts.top, span) }));
       const lines = names.map(value => {
         // A new minute may begin between the queries, so their steps are matched by time.
         const byTime = [counts, errors, p95].map(one => curveByTime(one, value));
         const curves = byTime.map(curve => starts.map(start => curve.get(start) ?? null));
-        const rates = curves[0].map((count, index) => stepOf(spans[index], count ?? 0, now, readUntil).rate);
+        const rates = steps.map((step, index) => (step.isMissing ? null : stepOf(step, curves[0][index] ?? 0, now, readUntil).rate));
         const isFromBuckets = rowsOf(p95.top).some(row => rowName(row) === value && row.from_buckets);
         return { value, isFromBuckets, counts: curves[0], rates, errors: curves[1], p95: curves[2] };
       });
-      const timeline = { ...range, stepMs: STEPS[counts.step], steps: spans.map(span => stepOf(span, 0, now, readUntil)) };
-      return { split: { timeline, lines, valueCount: counts.top.group_count ?? 0 } };
+      const timeline = { ...range, stepMs: STEPS[counts.step], steps };
+      return { split: { timeline, lines, valueCount: counts.top.group_count ?? 0 }, coverage: counts.top.coverage };
     },
   };
 }

@@ -2,7 +2,7 @@
 
 import { serverNow } from "./api.js";
 import { h } from "./components/dom.js";
-import { MINUTE, counted, moment, visibleName, whole } from "./components/format.js";
+import { MINUTE, counted, moment, spanOf, spanText, visibleName, whole } from "./components/format.js";
 import { icon, withCode } from "./components/widgets.js";
 
 /** A source is always this far behind, so that is not worth a notice. */
@@ -28,17 +28,28 @@ function lossText({ lost = 0, lost_by_reason: reasons = {}, lost_by_app: apps = 
   return [causes, names.length > 0 && `The uncounted requests belong to ${names.join(", ")}${rest}.`];
 }
 
+/** Names the hours that a combination of labels lacks. @param {Covered | undefined} response */
+export function apartText(response) {
+  const sentences = response?.coverage?.labels_apart?.map(({ label, hours: [first, ...later] }) => {
+    const time = spanText(spanOf(first)) + (later.length ? ` and ${counted(later.length, "later period")}` : "");
+    return `Left out: ${time}, when “${visibleName(label)}” was not stored together with other labels.`;
+  });
+  return sentences?.join(" ");
+}
+
 /** @param {Covered | undefined} response @returns {Child} */
 export function lacksNotices(response) {
   const { coverage = {}, compared_coverage: earlier } = response ?? {};
   const readUntil = Date.parse(coverage.read_until ?? "");
   const warnings = [
     Boolean(coverage.lost) && lossText(coverage),
+    apartText(response),
     readUntil < serverNow() - SOURCE_DELAY_MS && `A source has read the requests only until ${moment(readUntil)}.`,
   ];
   const remarks = [
     coverage.without_outcome && `The outcome of ${counted(coverage.without_outcome, "request")} is unknown, so errors may be missing.`,
     earlier?.lost && `Hourmark could not count ${counted(earlier.lost, "request")} in the earlier period.`,
+    earlier?.labels_apart && "The earlier period lacks some hours for this combination of labels.",
   ].filter(Boolean);
   return [
     warnings.map(text => text && h("p.notice.warn.lacks", {}, icon("alert"), h("span", {}, text))),

@@ -3,7 +3,7 @@
 import { h } from "./components/dom.js";
 import { MINUTE, iso } from "./components/format.js";
 import { nameText } from "./components/widgets.js";
-import { filterOf, selectedSpan } from "./state.js";
+import { filtersOf, selectedSpan } from "./state.js";
 
 /** An HTTP or HTTPS URL without a placeholder in its host. */
 const LINK_TEMPLATE = /^https?:\/\/[^/\\?#{}\s]+([/?#]|$)/i;
@@ -13,7 +13,7 @@ const TRACE_MARGIN_MS = 15 * MINUTE;
 
 /** @param {string} template @param {State} state @param {Span} span */
 function filledLink(template, state, { from, to } = selectedSpan(state)) {
-  const { name: label = "", value = "" } = filterOf(state) ?? {};
+  const [[label, value] = ["", ""]] = filtersOf(state);
   /** @type {Record<string, string | number>} */
   const values = { app: state.app, route: state.route, label, value, from: iso(from), to: iso(to), from_ms: from, to_ms: to };
   return template.replace(/\{(\w+)\}/g, (text, name) => (Object.hasOwn(values, name) ? encodeURIComponent(values[name]) : text));

@@ -8,7 +8,7 @@ import { downloadWithKey } from "./download.js";
 import { renderHeader, syncSearchField } from "./header.js";
 import { checkCluster, checkWarnings, health, insecurityText, rejectionsText } from "./health.js";
 import { setNotice } from "./notices.js";
-import { LOCAL_ZONE, currentState, go, link } from "./state.js";
+import { ALL_APPS, LOCAL_ZONE, currentState, go, link } from "./state.js";
 import { handleDrag } from "./upload.js";
 import { budgetsView } from "./views/budgets.js";
 import { callsView, targetView } from "./views/calls.js";
@@ -177,7 +177,7 @@ function errorMessage(error) {
   const title = error.code === "not_ready" ? "The node is starting" : error.isTransient ? "Data unavailable" : "Cannot show this view";
   const advice = error.isTransient
     ? h("p", {}, "The dashboard will retry automatically.")
-    : h("a.button", { href: link({ incident: "", app: "", route: "", search: "", env: "", from: "", to: "" }) }, "Show all apps");
+    : h("a.button", { href: link({ ...ALL_APPS, from: "", to: "" }) }, "Show all apps");
   const unfilter = currentState().label && h("a.button", { href: link({ label: "" }) }, "Remove the filter");
   return message("alert", title, detail, advice, unfilter, otherNodeLinks());
 }

@@ -7,7 +7,7 @@ import { visibleName } from "./components/format.js";
 import { errorBudget, goalText, scopeText, storedBudget } from "./components/outcomes.js";
 import { card, dropdown } from "./components/widgets.js";
 import { nameChoices } from "./labels.js";
-import { OBJECTIVE_LIMITS, currentState, filterOf, go, link, subjectLink } from "./state.js";
+import { OBJECTIVE_LIMITS, currentState, filtersOf, go, link, subjectLink } from "./state.js";
 
 const STAGING_NOTE = " Unlike the budget above, a saved objective leaves out staging.";
 
@@ -32,8 +32,7 @@ function tryValue(name, field) {
 
 /** The form's environment is the view's filter, so that its budget counts the same requests. @param {State} state */
 function environmentOf(state) {
-  const filter = filterOf(state);
-  return filter?.name === "environment" ? filter.value : "";
+  return filtersOf(state).get("environment") ?? "";
 }
 
 /** @param {ObjectiveStatus[]} stored @param {ObjectiveTarget} target */

@@ -12,6 +12,7 @@ interface Step extends Span {
   isRunning: boolean;
   /** Whether a source has read too little of it for a rate. */
   isUnread: boolean;
+  isMissing?: boolean;
 }
 /** A series with its empty steps filled in. */
 interface Timeline extends Span {
@@ -74,7 +75,7 @@ interface ChartSpec extends ChartOptions {
   yLimit?: number;
   /** Returns the tooltip for an index of `x`. `y` is the value under the pointer, if the pointer is on this chart. */
   describe: (index: number, y?: number) => { title: string; rows: TooltipRow[] };
-  draw?: (plot: uPlot, color: (name: string) => string) => void;
+  draw?: (plot: uPlot, color: (name: string) => string, pixel: (value: number, scale: "x" | "y") => number) => void;
 }
 
 /** Everything that a link stores. An empty string stands for the default. */
@@ -203,7 +204,7 @@ interface Split {
   valueCount: number;
 }
 /** `points` is absent if the query failed. */
-interface HoursResult {
+interface HoursResult extends Covered {
   points?: Point[];
   params: Params;
 }
@@ -214,7 +215,7 @@ interface DetailData {
   series: SeriesResult;
   routes?: RankingResult;
   hours: HoursResult;
-  curves?: { split?: Split };
+  curves?: Covered & { split?: Split };
   labels: LabelsResult;
   versions: VersionsResult;
   usual?: Usual;

@@ -14,6 +14,7 @@ import { QUANTILES } from "./components/statistics.js";
 import { activeTime, isDense, loadsOf, ratesEnd, timelineOf, totalCount } from "./components/timeline.js";
 import { findExtent, hasMoreAppsThan } from "./extent.js";
 import { RANGES, ROWS_MAX, absoluteRange, comparisonOf, prefixOf, rangeName, selectedSpan, sortingOf, widen } from "./state.js";
+import { withFilter } from "./state.js";
 
 /** @type {Record<string, number>} */
 export const STEPS = { "1m": MINUTE, "5m": 5 * MINUTE, "15m": 15 * MINUTE, hour: HOUR, day: DAY, week: 7 * DAY };
@@ -314,9 +315,9 @@ function ownRatesOf(loads) {
   return rates;
 }
 
-/** The table of a label ignores the filter, so that it still offers the other values. @param {State} state @param {string} [labelName] */
+/** The table of a label ignores that label's filter, to offer its other values. @param {State} state @param {string} [labelName] */
 function groupParams(state, labelName) {
-  if (labelName) return { ...selectionParams(state), label: "", group_by: labelName };
+  if (labelName) return { ...selectionParams(state), label: withFilter(state, labelName), group_by: labelName };
   return state.app ? { ...selectionParams(state), group_by: "route" } : selectionParams(state);
 }
 

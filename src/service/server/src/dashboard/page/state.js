@@ -29,6 +29,8 @@ export const DATE_LIMITS = { min: "1970-01-01", max: "2261-12-30" };
 /** The percentages and the response times in ms that the API accepts for an objective. */
 export const OBJECTIVE_LIMITS = { slo: { min: 0.000_001, max: 99.999_999_9 }, below: { min: 0.000_001, max: 100_000_000_000 } };
 
+export const ALL_APPS = { incident: "", app: "", route: "", search: "", env: "", min: "" };
+
 /** These parameters belong to one app. */
 const NO_LABELS = { label: "", split: "", version: "", baseline: "" };
 
@@ -41,7 +43,7 @@ const VALIDATORS = {
   route: () => true,
   target: () => true,
   operation: () => true,
-  label: text => /^(?!route:)[^:]+:./s.test(text),
+  label: () => true,
   split: text => text !== "route" && !text.includes(":"),
   version: () => true,
   baseline: () => true,
@@ -93,23 +95,35 @@ function isZone(zone) {
 const systemZone = new Intl.DateTimeFormat().resolvedOptions().timeZone;
 export const LOCAL_ZONE = systemZone && isZone(systemZone) ? systemZone : "UTC";
 
-/** Returns the label that filters the view. @param {State} state */
-export function filterOf({ label }) {
-  const colon = label.indexOf(":");
-  return label ? { name: label.slice(0, colon), value: label.slice(colon + 1) } : undefined;
+/** Returns the values that filter the view, by label. `state.label` has a line for each, as `NAME:VALUE`. @param {State} state */
+export function filtersOf({ label }) {
+  const pairs = [...label.matchAll(/([^:\n]+):([^\n]+)/g)].filter(([, name]) => name !== "route");
+  return new Map(pairs.map(([, name, value]) => [name, value]));
+}
+
+/** Returns `state.label` with another value of one label, or without that label. @param {State} state @param {string} name */
+export function withFilter(state, name, value = "") {
+  return [...filtersOf(state).set(name, value)].flatMap(pair => (pair[1] ? pair.join(":") : [])).join("\n");
 }
 
 /** Returns whether the view's events are stored by a label, or by `route`. @param {State} state @param {string} name */
 export function canGroupBy(state, name) {
-  const names = new Set([name, state.route && "route", filterOf(state)?.name].filter(Boolean));
-  return names.size === 1 || (names.size === 2 && names.has("route") && names.has("version"));
+  return name === "route" ? !withFilter(state, "version") : !state.route || name === "version";
 }
 
-/** Drops a filter or a split that is not stored for the app or route. @param {State} state @returns {State} */
+/** Drops the filters and the split that are not stored for the app or route. @param {State} state @returns {State} */
 function withStoredLabels(state) {
   if (!state.app) return { ...state, ...NO_LABELS };
-  const label = state.route && !canGroupBy(state, "route") ? "" : state.label;
-  return { ...state, label, split: !label && canGroupBy({ ...state, label }, state.split) ? state.split : "" };
+  const filters = [...filtersOf(state)].filter(([name]) => canGroupBy(state, name));
+  const canSplit = canGroupBy(state, state.split) && !filtersOf(state).has(state.split);
+  return { ...state, label: filters.map(pair => pair.join(":")).join("\n"), split: canSplit ? state.split : "" };
+}
+
+/** Omits empty values, and repeats `label` for each of its lines. @param {Params} params */
+export function queryString(params) {
+  const texts = Object.entries(params).map(([name, value]) => [name, String(value ?? "")]);
+  const pairs = texts.flatMap(([name, text]) => (name === "label" ? text.split("\n") : [text]).map(one => [name, one]));
+  return String(new URLSearchParams(pairs.filter(([, text]) => text)));
 }
 
 /** Only the view of an app's calls has a target, and that view has no route or label. @param {State} state @returns {State} */
@@ -130,7 +144,7 @@ function parseState() {
   // Notifications name the incident of a notice in this way.
   if (given.has("notice")) given.set("incident", given.get("notice") ?? "");
   const entries = Object.entries(VALIDATORS).map(([name, isValid]) => {
-    const text = given.get(name);
+    const text = name === "label" ? given.getAll(name).join("\n") : given.get(name);
     return [name, text && isValid(text) ? text : ""];
   });
   const state = withStoredCalls(withStoredLabels(Object.fromEntries(entries)));
@@ -149,8 +163,7 @@ export function currentState() {
 /** Returns the link to the current state with some changes. @param {Partial<State>} changes */
 export function link(changes) {
   const state = withStoredCalls(withStoredLabels({ ...currentState(), ...changes }));
-  const query = new URLSearchParams(Object.entries(state).filter(([, value]) => value));
-  return `#${String(query).replaceAll("%3A", ":")}`;
+  return `#${queryString(state).replaceAll("%3A", ":")}`;
 }
 
 /**

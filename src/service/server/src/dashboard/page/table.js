@@ -5,21 +5,23 @@ import { counted, visibleName, whole } from "./components/format.js";
 import { rankingTable, rowName } from "./components/ranking.js";
 import { BUCKETS_NOTE, incompleteNote, involvesBuckets } from "./components/statistics.js";
 import { averageRate } from "./components/timeline.js";
-import { card, dropdown, placeholder } from "./components/widgets.js";
-import { fetchCsv } from "./download.js";
+import { card, dropdown, placeholder, withCode } from "./components/widgets.js";
+import { csvButton, fetchCsv } from "./download.js";
+import { apartText } from "./lacks.js";
 import { rowsOf } from "./sources.js";
-import { ROWS_MAX, comparisonOf, filterOf, go, link, sortingOf, subjectLink } from "./state.js";
+import { ROWS_MAX, comparisonOf, filtersOf, go, link, sortingOf, subjectLink, withFilter } from "./state.js";
 
 /** @type {Record<string, string>} */
 export const COMPARISONS = { previous: "previous period", day: "day before", week: "week before" };
+export const ROUTES_ADVICE = "To see routes, send events with `method` and `route` fields.";
 /** The limit of `/v1/top`. More rows need an export, which is unordered. */
 export const TOP_ROWS_MAX = 1000;
 
 /** @param {RankingResult} ranking */
 export function rankingCsv({ top, params }) {
   if ((top.group_count ?? top.app_count) <= TOP_ROWS_MAX) return fetchCsv("v1/top", { ...params, limit: TOP_ROWS_MAX });
-  const selection = Object.fromEntries(["app_id", "prefix", "contains", "route", "group_by", "q"].map(name => [name, params[name]]));
-  return fetchCsv("v1/export", { ...selection, from: top.from, to: top.to, format: "csv" });
+  const { app_id, prefix, contains, route, label, group_by, q } = params;
+  return fetchCsv("v1/export", { app_id, prefix, contains, route, label, group_by, q, from: top.from, to: top.to, format: "csv" });
 }
 
 /** @param {State} state */
@@ -61,13 +63,7 @@ export function rankingCard(state, ranking, series, findings, action) {
   if (!ranking) return card(`${subject}s`, null, placeholder());
   const { top } = ranking;
   const count = top.route_count ?? top.app_count;
-  if (state.app && !count && !state.min) {
-    return card(
-      "Routes",
-      null,
-      h("p.remark", {}, "To see routes, send events with ", h("code", {}, "method"), " and ", h("code", {}, "route"), " fields."),
-    );
-  }
+  if (state.app && !count && !state.min) return card("Routes", null, h("p.remark", {}, withCode(ROUTES_ADVICE)));
   const rowHref = (/** @type {string} */ name) => (state.app ? subjectLink(state.app, name) : subjectLink(name));
   return card(
     counted(count, subject.toLowerCase()),
@@ -83,23 +79,26 @@ export function rankingCard(state, ranking, series, findings, action) {
 }
 
 /**
- * The table of a label's values. It ignores the filter, so the series of a filtered page cannot give it rates.
- * @param {State} state @param {string} name @param {RankingResult} ranking @param {SeriesResult | undefined} series @param {Child} action
+ * The table of a label's values. It has rates only if it covers the same requests as the series.
+ * @param {State} state @param {LabelsResult["tables"][number]} table @param {SeriesResult | undefined} series
  */
-export function labelCard(state, name, ranking, series, action) {
-  const { top } = ranking;
+export function labelCard(state, { name, ranking }, series) {
   const subject = visibleName(name);
   const title = `By ${subject}`;
-  const rowHref = (/** @type {string} */ value) => link({ label: `${name}:${value}` });
-  const rates = state.label ? undefined : sharedRates(top, series);
+  if (!ranking) return card(title, null, h("p.remark", {}, "This table is unavailable at the moment."));
+  const { top } = ranking;
+  const rowHref = (/** @type {string} */ value) => link({ label: withFilter(state, name, value) });
+  const selected = filtersOf(state).get(name);
+  const rates = selected || apartText(top) ? undefined : sharedRates(top, series);
   return card(
     title,
-    action,
-    sortedTable(state, ranking, { subject, title, selected: filterOf(state)?.value, findings: new Map(), rowHref, rates }),
+    csvButton(`Download the ${subject} table as CSV`, `${state.app} ${state.route} ${name}`, () => rankingCsv(ranking)),
+    sortedTable(state, ranking, { subject, title, selected, findings: new Map(), rowHref, rates }),
     tableFooter(rowsOf(top), top.group_count ?? 0, [
       top.count_without_label && `${counted(top.count_without_label, "request")} had no ${subject}.`,
       top.overflowed && "Values beyond the limits count as “(other)”.",
-      state.label && "This table ignores the filter.",
+      selected && `This table ignores the filter by ${subject}.`,
+      apartText(top),
     ]),
   );
 }

@@ -31,20 +31,19 @@ interface Statistics {
   from_buckets?: boolean;
   histogram?: Bucket[];
   below?: { limit_ms: number };
-  slo?: { state: BudgetState; undecided_reason?: UndecidedReason; budget: number; spent: number; spent_low: number; spent_high: number };
+  slo?: { state: BudgetState; undecided_reason?: string; budget: number; spent: number; spent_low: number; spent_high: number };
 }
 type Verdict = "worse" | "better" | "undecided_buckets" | "undecided_few_requests" | "undecided_chance" | "same";
-type UndecidedReason = "bounds" | "unknown_outcomes" | "lost_requests" | "lagging_source" | "mixed_environments" | "cut_hours";
 interface Change {
   ratio: number | null;
   direction: "higher" | "lower" | "within_bounds";
   is_significant?: boolean;
   /** Absent for the count. */
   verdict?: Verdict;
-  undecided_reason?: UndecidedReason;
+  undecided_reason?: string;
 }
 interface Comparison {
-  undecided_reason?: UndecidedReason;
+  undecided_reason?: string;
   before: Statistics;
   count: Change;
   median: Change;
@@ -60,6 +59,7 @@ interface Coverage {
   lost_by_app?: Record<string, number>;
   without_outcome?: number;
   read_until?: string;
+  labels_apart?: { label: string; hours: Period[] }[];
 }
 interface Covered {
   coverage?: Coverage;
@@ -130,12 +130,12 @@ interface VersionRow {
   route?: string;
   current: Statistics | null;
   baseline: Statistics | null;
-  verdicts: Record<"overall" | VersionTest, Verdict | null> & { undecided_reason?: UndecidedReason } | null;
+  verdicts: Record<"overall" | VersionTest, Verdict | null> & { undecided_reason?: string } | null;
 }
 interface CompareResponse {
   side_by_side?: boolean;
   verdict: Verdict | null;
-  undecided_reason?: UndecidedReason;
+  undecided_reason?: string;
   total: VersionRow;
   routes: VersionRow[];
 }
@@ -230,7 +230,7 @@ interface Budget {
   remaining: number | null;
   state?: BudgetState;
   without_outcome?: number;
-  undecided_reason?: UndecidedReason;
+  undecided_reason?: string;
   staging_count?: number;
   coverage?: Coverage;
 }

@@ -1,10 +1,10 @@
 // Imports a file that the user dropped or chose, and goes to the time of its events.
 
 import { ApiError, request } from "./api.js";
-import { DAY, counted, sentence } from "./components/format.js";
-import { rangeShowing, spanOfEvents } from "./extent.js";
+import { DAY, MINUTE, counted, sentence } from "./components/format.js";
+import { rangeShowing } from "./extent.js";
 import { setNotice } from "./notices.js";
-import { link } from "./state.js";
+import { ALL_APPS, link, widen } from "./state.js";
 
 /** The default of `body_bytes_max`. */
 const UPLOAD_BYTES_MAX = 16 * 1024 * 1024;
@@ -52,10 +52,9 @@ async function importFile(file) {
 }
 
 /** @param {number[]} times of the first and the last event of each file */
-async function showImported(times) {
-  const span = await spanOfEvents(Math.min(...times), Math.max(...times));
-  const everything = { view: "", incident: "", app: "", route: "", search: "", env: "", min: "" };
-  history.pushState(null, "", link({ ...rangeShowing(span, 365 * DAY), ...everything }));
+function showImported(times) {
+  const span = widen({ from: Math.min(...times), to: Math.max(...times) + 1 }, MINUTE);
+  history.pushState(null, "", link({ ...rangeShowing(span, 365 * DAY), ...ALL_APPS, view: "" }));
   dispatchEvent(new HashChangeEvent("hashchange"));
 }
 
@@ -65,7 +64,7 @@ async function importFiles(files) {
   for (const file of files) outcomes.push(await importFile(file));
   const tones = new Set(outcomes.map(({ tone }) => tone));
   const times = outcomes.flatMap(outcome => outcome.times ?? []);
-  if (times.length) await showImported(times).catch(() => undefined);
+  if (times.length) showImported(times);
   setNotice("action", outcomes.map(({ text }) => text).join(" "), tones.has("bad") ? "bad" : tones.has("warn") ? "warn" : "good");
 }
 

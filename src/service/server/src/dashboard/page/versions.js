@@ -53,7 +53,7 @@ function versionRow({ route, current, baseline, verdicts }, app) {
 
 /**
  * Puts the node's verdict on these rows into words.
- * @param {Verdict | null | undefined} verdict @param {UndecidedReason | undefined} reason
+ * @param {Verdict | null | undefined} verdict @param {string | undefined} reason
  * @param {VersionRow[]} rows @param {VersionPair} pair
  */
 function verdictText(verdict, reason, rows, pair) {

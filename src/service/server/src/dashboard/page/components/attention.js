@@ -21,21 +21,15 @@ const PROBLEMS = {
 /** @type {Record<string, Tone>} */
 const SEVERITY_TONES = { critical: "bad", warning: "warn" };
 
-/** The other notices are about the cluster. @type {Record<string, string>} */
-const NOTICE_LABELS = {
-  no_telemetry: "No telemetry",
-  interrupted: "Not checked",
-  partitions_unchecked: "Not checked",
-  apps_unchecked: "Not checked",
-  checks_failing: "Not checked",
-  minutes_off: "Not checked",
-};
+const UNCHECKED_NOTICES = ["interrupted", "partitions_unchecked", "apps_unchecked", "checks_failing", "minutes_off"];
 
 /** A newer node may report a problem that this page does not know. @param {Finding} finding */
 export function problemOf({ problem, notice, severity }) {
   const look = PROBLEMS[problem] ?? { label: problem, tone: "warn", sign: "alert" };
   const tone = SEVERITY_TONES[severity ?? ""] ?? look.tone;
-  return { ...look, label: notice ? (NOTICE_LABELS[notice] ?? "Cluster") : look.label, tone };
+  if (!notice) return { ...look, tone };
+  const label = UNCHECKED_NOTICES.includes(notice) ? "Not checked" : "Cluster";
+  return { ...look, tone, label: notice === "no_telemetry" ? "No telemetry" : label };
 }
 
 /** A waiting state takes the place of the problem. @param {Finding} finding @returns {(typeof PROBLEMS)[string]} */

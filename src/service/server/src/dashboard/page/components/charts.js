@@ -19,7 +19,12 @@ export function timeAxis(timeline, options) {
 
 /** @param {Step} step */
 export function stepTitle(step) {
-  return `${spanText(step)}${step.isRunning ? " (in progress)" : ""}`;
+  return `${spanText(step)}${step.isMissing ? " (incomplete)" : step.isRunning ? " (in progress)" : ""}`;
+}
+
+/** @param {Step} step @param {number | null | undefined} count of its point */
+export function stepCount(step, count) {
+  return step.isMissing && !step.point ? "–" : whole(count ?? 0);
 }
 
 /**
@@ -100,7 +105,7 @@ function rateChart(timeline, options) {
       const step = timeline.steps[index];
       const rate = step.rate === null ? [] : [{ label: "Rate", value: throughput(step.rate, largest).join(" "), color: "accent" }];
       const before = seriesRows(usual, index, value => throughput(value / factor, largest).join(" "));
-      const count = { label: options.countLabel ?? "Requests", value: whole(step.point?.count ?? 0) };
+      const count = { label: options.countLabel ?? "Requests", value: stepCount(step, step.point?.count) };
       return { title: stepTitle(step), rows: [...rate, ...before, count] };
     },
   });
@@ -133,7 +138,7 @@ function errorChart(timeline, options) {
       const step = timeline.steps[index];
       const value = values[index];
       const rate = { label: "Error rate", value: value === null ? "–" : percent(value), color: "errors" };
-      const failed = { label: "Failed", value: whole(step.point?.error_count ?? 0) };
+      const failed = { label: "Failed", value: stepCount(step, step.point?.error_count) };
       return { title: stepTitle(step), rows: [rate, failed, ...seriesRows(others, index, percent)] };
     },
   });
@@ -157,10 +162,7 @@ function durationChart(timeline, options) {
     label: options.title ?? "Response time",
     series,
     format: durationText,
-    describe: index => ({
-      title: stepTitle(timeline.steps[index]),
-      rows: seriesRows(series, index, durationText),
-    }),
+    describe: index => ({ title: stepTitle(timeline.steps[index]), rows: seriesRows(series, index, durationText) }),
   });
 }
 

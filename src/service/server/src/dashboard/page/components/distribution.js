@@ -1,6 +1,6 @@
 // The distribution of response times: a heatmap over time, and a histogram.
 
-import { stepTitle, timeAxis } from "./charts.js";
+import { stepCount, stepTitle, timeAxis } from "./charts.js";
 import { compact, durationText, percent, whole } from "./format.js";
 import { chart, logTicks } from "./plot.js";
 import { PERCENTILES, bucketMark } from "./statistics.js";
@@ -56,9 +56,7 @@ export function heatmap(timeline, options) {
     yRange: [bucketBound(low), bucketBound(high)],
     series: [{ label: "Requests", color: "accent", shape: "none", values: columns.map(() => bucketBound(low)) }],
     format: durationText,
-    draw: (plot, color) => {
-      const pixel = (/** @type {number} */ value, /** @type {string} */ scale) => Math.round(plot.valToPos(value, scale, true));
-      plot.ctx.save();
+    draw: (plot, color, pixel) => {
       plot.ctx.fillStyle = color("heat");
       timeline.steps.forEach((step, index) => {
         const left = pixel(step.from, "x");
@@ -70,16 +68,16 @@ export function heatmap(timeline, options) {
           plot.ctx.fillRect(left, top, width > 6 ? width - 1 : width, pixel(bucketBound(numberOf(bucket)), "y") - top);
         }
       });
-      plot.ctx.restore();
     },
     describe: (index, y) => {
+      const step = timeline.steps[index];
       const column = columns[index];
       const fullest = column.toSorted((one, other) => other.count - one.count)[0];
       const number = y ? Math.floor(bucketPosition(y)) : fullest && numberOf(fullest);
       const bucket = column.find(one => numberOf(one) === number);
-      const value = bucketMark(timeline.steps[index].point) + whole(bucket?.count ?? 0);
+      const value = bucketMark(step.point) + stepCount(step, bucket?.count);
       const cell = number === undefined ? [] : [{ label: bucketTitle(number, bucket), value, color: "heat" }];
-      return { title: stepTitle(timeline.steps[index]), rows: [...cell, { label: "All requests", value: whole(totalCount(column)) }] };
+      return { title: stepTitle(step), rows: [...cell, { label: "All requests", value: stepCount(step, totalCount(column)) }] };
     },
   });
 }
@@ -100,14 +98,12 @@ export function histogram(statistics) {
     },
     series: [{ label: "Requests", color: "heat", shape: "bars", values: bars.map(bucket => bucket?.count ?? null) }],
     format: count => (Number.isInteger(count) ? compact(count) : ""),
-    draw: (plot, color) => {
-      plot.ctx.save();
+    draw: (plot, color, pixel) => {
       for (const [name, percentile] of Object.entries(PERCENTILES)) {
-        const left = plot.valToPos(Math.max(bucketPosition(percentile.of(statistics)), low + 0.5), "x", true);
+        const left = pixel(Math.max(bucketPosition(percentile.of(statistics)), low + 0.5), "x");
         plot.ctx.fillStyle = color(name);
-        plot.ctx.fillRect(Math.round(left), plot.bbox.top, 1.5 * devicePixelRatio, plot.bbox.height);
+        plot.ctx.fillRect(left, plot.bbox.top, 1.5 * devicePixelRatio, plot.bbox.height);
       }
-      plot.ctx.restore();
     },
     describe: index => ({
       title: bucketTitle(low + index, bars[index]),

@@ -64,9 +64,7 @@ function statusChart(timeline, options) {
     yRange: [0, options.deploys?.length ? 1.12 : 1],
     series: [{ label: "Requests", color: "accent", shape: "none", values: timeline.steps.map(() => 0) }],
     format: percent,
-    draw: (plot, color) => {
-      const pixel = (/** @type {number} */ value, /** @type {string} */ scale) => Math.round(plot.valToPos(value, scale, true));
-      plot.ctx.save();
+    draw: (plot, color, pixel) => {
       for (const { from, to, point } of timeline.steps) {
         if (!point) continue;
         const width = Math.max(pixel(to, "x") - pixel(from, "x"), 1);
@@ -78,7 +76,6 @@ function statusChart(timeline, options) {
           plot.ctx.fillRect(pixel(from, "x"), bottom, width > 6 ? width - 1 : width, pixel(stacked, "y") - bottom);
         }
       }
-      plot.ctx.restore();
     },
     describe: index => ({
       title: stepTitle(timeline.steps[index]),

@@ -146,7 +146,7 @@ class ChartElement extends HTMLElement {
           : { key: "time", filters: { pub: (/** @type {string} */ type) => type !== "mousedown" && type !== "mouseup" } },
       },
       hooks: {
-        drawAxes: [(/** @type {uPlot} */ plot) => this.spec.draw?.(plot, this.#color)],
+        drawAxes: [(/** @type {uPlot} */ plot) => this.#draw(plot)],
         draw: [(/** @type {uPlot} */ plot) => this.#mark(plot)],
         setCursor: [(/** @type {uPlot} */ plot) => this.#showTooltip(plot)],
         setSelect: [(/** @type {uPlot} */ plot) => this.#zoom(plot)],
@@ -200,6 +200,13 @@ class ChartElement extends HTMLElement {
       fill: shape === "area" ? tint(0.12) : undefined,
       points: { show: false, filter: isolatedIndexes, size: 5, fill: solid },
     };
+  }
+
+  /** @param {uPlot} plot */
+  #draw(plot) {
+    plot.ctx.save();
+    this.spec.draw?.(plot, this.#color, (value, scale) => Math.round(plot.valToPos(value, scale, true)));
+    plot.ctx.restore();
   }
 
   /** Draws incidents and deploys. @param {uPlot} plot */

@@ -28,10 +28,7 @@ function splitChart({ timeline, lines }, valuesOf, spec) {
     ...spec,
     ...timeAxis(timeline, spec),
     series,
-    describe: index => ({
-      title: stepTitle(timeline.steps[index]),
-      rows: seriesRows(series, index, spec.format),
-    }),
+    describe: index => ({ title: stepTitle(timeline.steps[index]), rows: seriesRows(series, index, spec.format) }),
   });
 }
 

@@ -77,14 +77,15 @@ const VERDICT_TITLES = {
   same: "A large change is ruled out",
 };
 
-/** @type {Partial<Record<UndecidedReason, string>>} */
+/** @type {Record<string, string>} */
 const MISSING_TITLES = {
   unknown_outcomes: "Undecided: too many outcomes are unknown",
   lost_requests: "Undecided: too many requests were lost",
   lagging_source: "Undecided: a source is too far behind",
+  labels_apart: "Undecided: some hours are left out",
 };
 
-/** @param {Verdict} verdict @param {UndecidedReason | undefined} reason says more than `undecided_few_requests` */
+/** @param {Verdict} verdict @param {string | undefined} reason says more than `undecided_few_requests` */
 export function verdictTitle(verdict, reason) {
   return (verdict === "undecided_few_requests" && reason && MISSING_TITLES[reason]) || VERDICT_TITLES[verdict];
 }

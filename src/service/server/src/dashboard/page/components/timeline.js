@@ -21,6 +21,16 @@ export function ratesEnd({ coverage }, now, app) {
   return app || end >= now - SOURCE_DELAY_MS_MAX ? end : Infinity;
 }
 
+/** @param {Span} span @param {Period[]} periods */
+function overlapsAny(span, periods = []) {
+  return periods.map(spanOf).some(({ from, to }) => from < span.to && span.from < to);
+}
+
+/** Returns whether a response lacks hours of a span for its combination of labels. @param {Covered} response @param {Span} span */
+export function isApart({ coverage }, span) {
+  return overlapsAny(span, coverage?.labels_apart?.flatMap(({ hours }) => hours));
+}
+
 /**
  * Fills in the empty steps of a series, and computes the rate of each step over the part of it that has passed.
  * @param {SeriesResponse} series
@@ -33,13 +43,12 @@ export function timelineOf(series, stepMs, now = Infinity, readUntil = Infinity)
   const range = spanOf(series);
   /** @type {Step[]} */
   const steps = [];
-  const missing = series.missing_points?.map(spanOf) ?? [];
   let end = range.from;
   const add = (/** @type {number} */ to, /** @type {Point | undefined} */ point) => {
     const step = stepOf({ from: end, to }, point?.count ?? 0, now, readUntil);
     // The rate of a step whose requests are all missing is not zero.
-    const isMissing = !point && missing.some(span => span.from < to && step.from < span.to);
-    steps.push({ ...step, rate: isMissing ? null : step.rate, point });
+    const isMissing = isApart(series, step) || (!point && overlapsAny(step, series.missing_points));
+    steps.push({ ...step, rate: isMissing ? null : step.rate, point, isMissing });
     end = to;
   };
   const skipTo = (/** @type {number} */ to) => {

@@ -1,6 +1,5 @@
 // The timeline of a fault: its deploys, its problems, the notifications, and what people did.
 
-import { hides } from "../actions.js";
 import { problemOf } from "../components/attention.js";
 import { h } from "../components/dom.js";
 import { MINUTE, dayName, moment, timeOfDay } from "../components/format.js";
@@ -32,23 +31,18 @@ const ACTIONS = {
 };
 const ENTRY_APPS_MAX = 8;
 
-/** @param {Incident[]} members @param {MuteList | undefined} mutes */
-export function timelineCard(members, mutes) {
+/** @param {Incident[]} members */
+export function timelineCard(members) {
   const entries = mergedEntries(members.flatMap(entriesOf));
   const rows = entries.map(({ at, text, tone, apps }, index) => {
     const isNewDay = index === 0 || dayName(at) !== dayName(entries[index - 1].at);
     const minute = Math.floor(at / MINUTE) * MINUTE;
     const time = h("time", { datetime: new Date(at).toISOString() }, isNewDay ? moment(minute) : timeOfDay(minute));
-    return entryRow(time, tone, text, apps);
+    const names = apps.slice(0, ENTRY_APPS_MAX).map((app, place) => [place > 0 ? ", " : ": ", nameText(app)]);
+    const rest = apps.length > names.length && ` and ${apps.length - names.length} more`;
+    return h(`li.${tone}`, {}, time, h("p", {}, nameText(text), names, rest));
   });
-  return card("Timeline", null, h("ol.history", { "aria-label": "Timeline" }, rows, muteRows(members, mutes)));
-}
-
-/** @param {Child} time @param {Tone} tone @param {string} text @param {string[]} apps */
-function entryRow(time, tone, text, apps) {
-  const names = apps.slice(0, ENTRY_APPS_MAX).map((app, index) => [index > 0 ? ", " : ": ", nameText(app)]);
-  const rest = apps.length > names.length && ` and ${apps.length - names.length} more`;
-  return h(`li.${tone}`, {}, time, h("p", {}, nameText(text), names, rest));
+  return card("Timeline", null, h("ol.history", { "aria-label": "Timeline" }, rows));
 }
 
 /** @param {string} time @param {string} text @param {Tone} tone @param {string[]} apps @returns {HistoryEntry} */
@@ -90,26 +84,4 @@ function mergedEntries(entries) {
   const sorted = entries.toSorted((one, other) => one.at - other.at);
   const groups = Map.groupBy(sorted, ({ at, text }) => `${Math.floor(at / MINUTE)} ${text}`);
   return [...groups.values()].map(group => ({ ...group[0], apps: [...new Set(group.flatMap(entry => entry.apps))] }));
-}
-
-/** @param {Mute} mute */
-function muteText({ problem, route, until }) {
-  const end = until ? ` until ${moment(Math.floor(Date.parse(until) / MINUTE) * MINUTE)}` : "";
-  const part = [problem && `the problem “${problem}”`, route].filter(Boolean).join(" of ");
-  return `Muted${end}${part && ` (only ${part})`}`;
-}
-
-/**
- * Lists the mutes that silence an open incident now, with their ends.
- * @param {Incident[]} members @param {MuteList | undefined} list
- */
-function muteRows(members, list) {
-  const open = members.filter(member => !member.until);
-  const entries = (list?.mutes ?? []).map(mute => ({
-    at: 0,
-    text: muteText(mute),
-    tone: /** @type {Tone} */ ("plain"),
-    apps: [...new Set(open.filter(member => hides(mute, member)).map(member => member.app_id))],
-  }));
-  return mergedEntries(entries).map(({ text, tone, apps }) => apps.length > 0 && entryRow(h("span", {}, "Now"), tone, text, apps));
 }

@@ -1,12 +1,12 @@
 // The view of the cluster: warnings, nodes, partitions, sources, notifications, lag, disk and quarantine.
 
 import { get, optionalSource, unless } from "../api.js";
+import { appLinks } from "../calls.js";
 import { h } from "../components/dom.js";
 import { MINUTE, bytes, compact, counted, moment, sentence, visibleName, whole } from "../components/format.js";
 import { amount, card, head, message, nameText, pageHeading, statusText, table, tile, withCode } from "../components/widgets.js";
 import { csvButton } from "../download.js";
 import { clusterVerdict, health } from "../health.js";
-import { subjectLink } from "../state.js";
 
 /** @param {ClusterWarning} warning */
 function warningRemark({ node, detail }) {
@@ -201,7 +201,7 @@ function uncoveredRemark({ apps, count, receivers }) {
     "p.remark.warn.uncovered",
     {},
     `No receiver covers ${counted(count, "app")} with recent traffic: `,
-    apps.map((app, index) => [index > 0 && ", ", h("a", { href: subjectLink(app) }, nameText(app))]),
+    appLinks(apps),
     count > apps.length && ` and ${whole(count - apps.length)} more`,
     ".",
   );

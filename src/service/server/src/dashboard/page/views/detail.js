@@ -13,7 +13,7 @@ import { statusCards } from "../components/outcomes.js";
 import { splitCharts } from "../components/split.js";
 import { bucketsRemark, hasTimes, incompleteNote, statisticTiles, untimedNote } from "../components/statistics.js";
 import { averageRate } from "../components/timeline.js";
-import { card, nameText, pageHeading, placeholder } from "../components/widgets.js";
+import { card, message, nameText, pageHeading, placeholder } from "../components/widgets.js";
 import { chartOptions, coverage, crumb, scaleToggle, scopeHeading, timeControls } from "../controls.js";
 import { csvButton, fetchCsv } from "../download.js";
 import { exemplarCards, exemplarsSource } from "../exemplars.js";
@@ -21,14 +21,14 @@ import { outlookOf } from "../health.js";
 import { hoursCard, hoursSource } from "../hours.js";
 import { findingsInView, incidentBands, incidentsSource, pastIncidentsCard } from "../incidents.js";
 import { labelsSource, splitSource, versionsSource } from "../label-sources.js";
-import { filterBar, labelCards, mixedEnvironmentsNotice } from "../labels.js";
-import { lacksNotices } from "../lacks.js";
+import { filterBar, mixedEnvironmentsNotice } from "../labels.js";
+import { apartText, lacksNotices } from "../lacks.js";
 import { linkBar } from "../links.js";
 import { objectiveCards, objectiveOf, objectivesInView } from "../objectives.js";
 import { lastMinutes } from "../present.js";
 import { attentionSource, rankingSource, seriesSource, summarySource, usualSource } from "../sources.js";
-import { absoluteRange, canGroupBy, comparisonOf, link, subjectLink } from "../state.js";
-import { COMPARISONS, rankingCard, rankingCsv } from "../table.js";
+import { absoluteRange, canGroupBy, comparisonOf, filtersOf, link, subjectLink, withFilter } from "../state.js";
+import { COMPARISONS, labelCard, rankingCard, rankingCsv } from "../table.js";
 import { omittedDeploysNote, versionsCard } from "../versions.js";
 import { emptyRange, histogramNotices } from "./empty.js";
 
@@ -43,8 +43,8 @@ function downloadName({ app, route, label }) {
 }
 
 /** @param {State} state @returns {Child} */
-function selectionName({ route, label }) {
-  return [route ? nameText(route) : "All routes", label && [" · ", nameText(label.replace(":", " "))]];
+function selectionName(state) {
+  return [state.route ? nameText(state.route) : "All routes", [...filtersOf(state)].map(pair => [" · ", nameText(pair.join(" "))])];
 }
 
 /** Says what the numbers of a problem cover, and links to tiles that cover the same. @param {State} state @param {Finding} finding */
@@ -64,10 +64,13 @@ function showsRoutes(state) {
 
 /** @param {State} state @param {Partial<DetailData>} data @param {ChartOptions} options */
 function timeCharts(state, { series, curves }, options) {
-  if (curves?.split) return splitCharts(curves.split, options, scaleToggle(state), value => link({ label: `${state.split}:${value}` }));
+  const href = (/** @type {string} */ value) => link({ label: withFilter(state, state.split, value) });
+  const note = apartText(curves) ?? (curves && !curves.split && "The charts are not split, because no data is available for this label.");
   return [
-    redCharts(state.split && !curves ? undefined : series?.timeline, options, { duration: scaleToggle(state) }),
-    curves && h("p.lines", {}, "The charts are not split, because no data is available for this label."),
+    curves?.split
+      ? splitCharts(curves.split, options, scaleToggle(state), href)
+      : redCharts(state.split && !curves ? undefined : series?.timeline, options, { duration: scaleToggle(state) }),
+    note && h("p.lines", {}, note),
   ];
 }
 
@@ -162,7 +165,8 @@ export const detailView = {
       const hasDay = Boolean(state.date || hours?.points?.length);
       const goals = objectivesInView(state, objectives).length > 0 && objectivesTab(state, { objectives, labels }).cards;
       const past = pastIncidentsCard(state, incidents);
-      return [problem, emptyRange(state, totals.latest), goals, hasDay && byHour, past, callCards(state, others)];
+      const empty = apartText(totals.top) ? message("search", "No results for these labels") : emptyRange(state, totals.latest);
+      return [problem, empty, goals, hasDay && byHour, past, callCards(state, others)];
     }
     const summary = totals?.summary;
     const timeline = series?.timeline;
@@ -190,7 +194,7 @@ export const detailView = {
         { name: "slowest", label: "Slowest requests", cards: [slowest] },
         { name: "statuses", label: "Statuses", cards: [statusCards(summary, timeline, options)] },
         { name: "calls", label: "Calls", cards: callCards(state, others) },
-        { name: "labels", label: "Labels", cards: labelCards(state, labels, series) },
+        { name: "labels", label: "Labels", cards: labels?.tables.map(table => labelCard(state, table, series)) ?? [] },
         objectivesTab(state, { objectives, totals, labels }),
       ]),
     ];

@@ -7,7 +7,7 @@ import { counted, iso, moment, visibleName } from "../components/format.js";
 import { icon, message, withCode } from "../components/widgets.js";
 import { rangeShowing } from "../extent.js";
 import { rejectionsText } from "../health.js";
-import { RANGES, link, rangeName } from "../state.js";
+import { ALL_APPS, RANGES, link, rangeName } from "../state.js";
 
 const METRICS_ONLY_NAMES = 5;
 /** Each app has its own advice, and the notices must leave room for the view. */
@@ -129,11 +129,11 @@ function gettingStarted() {
 /** @param {State} state @param {Extent} extent */
 export function emptyRange(state, { span, isComplete }) {
   if (session.isDemoLoading) return message("clock", "Loading the demo", h("p", {}, "This page opens when a week of history has arrived."));
-  const showAll = h("a.button", { href: link({ app: "", route: "", search: "", env: "" }) }, "Show all apps");
+  const showAll = h("a.button", { href: link(ALL_APPS) }, "Show all apps");
   const scope = state.label ? "for this filter " : state.route && "for this route ";
   if (!span) {
     const showApp = h("a.button", { href: link({ route: "", label: "" }) }, "Show the whole app");
-    if (scope) return message("search", `No events ${scope}at any time`, showApp);
+    if (scope) return message("search", `No events ${scope}${state.label.includes("\n") ? "were found" : "at any time"}`, showApp);
     if (state.app) return message("search", "App not found", h("p", {}, "This app has no events, or its data was deleted."), showAll);
     if (!state.search && state.env) return message("search", `No apps in “${visibleName(state.env)}”`, showAll);
     if (!state.search) return gettingStarted();

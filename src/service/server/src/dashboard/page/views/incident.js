@@ -81,7 +81,7 @@ export const incidentView = {
     ];
   },
 
-  content(state, { fault, links, mutes }) {
+  content(state, { fault, links }) {
     if (!fault) return placeholder();
     const { incident, members, isScoped, evidence } = fault;
     if (!incident) {
@@ -105,7 +105,7 @@ export const incidentView = {
     return [
       h("div.halves", {}, symptomCard(story), causeCard(story)),
       affectedCard(story),
-      timelineCard(originFirst(members), mutes),
+      timelineCard(originFirst(members)),
       h("div.halves", {}, exampleCards(around, story, links)),
       evidence?.origin && [
         scopeHeading(around, ["All routes of ", appAnchor(around.app, story.href)], evidence.origin),

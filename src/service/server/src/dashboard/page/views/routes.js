@@ -3,7 +3,7 @@
 import { h } from "../components/dom.js";
 import { counted, visibleName } from "../components/format.js";
 import { incompleteNote } from "../components/statistics.js";
-import { card, message, pageHeading, placeholder } from "../components/widgets.js";
+import { card, message, pageHeading, placeholder, withCode } from "../components/widgets.js";
 import { coverage, timeControls } from "../controls.js";
 import { csvButton, fetchCsv } from "../download.js";
 import { environmentsSource } from "../label-sources.js";
@@ -11,7 +11,7 @@ import { environmentBar } from "../labels.js";
 import { lacksNotices } from "../lacks.js";
 import { allRoutesSource, rowsOf } from "../sources.js";
 import { link, sortingOf, subjectLink } from "../state.js";
-import { TOP_ROWS_MAX, sortedTable, tableFooter, tableOptions } from "../table.js";
+import { ROUTES_ADVICE, TOP_ROWS_MAX, sortedTable, tableFooter, tableOptions } from "../table.js";
 import { emptyRange } from "./empty.js";
 
 const ROUTE_RANKINGS = { sum: "Total time", error_rate: "Errors", p95_change: "Got slower" };
@@ -30,17 +30,12 @@ function routeHref(route, row) {
   return subjectLink(row.app_id, route);
 }
 
-function noRoutes() {
-  const advice = ["To see routes, send events with ", h("code", {}, "method"), " and ", h("code", {}, "route"), " fields."];
-  return message("search", "No routes in this time range", h("p", {}, advice));
-}
-
 /** @param {State} state @param {AllRoutesResult} ranking */
 function allRoutesCard(state, ranking) {
   const { top } = ranking;
   const count = top.route_count ?? 0;
   const isByChange = sortingOf(state).by === "p95_change";
-  if (!count && !state.min) return noRoutes();
+  if (!count && !state.min) return message("search", "No routes in this time range", h("p", {}, withCode(ROUTES_ADVICE)));
   return card(
     counted(count, "route"),
     [rankingChoices(state), tableOptions(state)],
