@@ -16,13 +16,21 @@ pub struct Baseline {
     sum: Option<Run>,
     /// The events of a version in the periods of the run, if the two ran side by side.
     pub concurrent: Option<Run>,
+    /// See [`Noise::stretch_periods`].
+    pub stretch_periods: Option<usize>,
     sketch: SketchConfig,
 }
 
 impl Baseline {
     pub fn new(runs: Vec<Run>, sketch: &SketchConfig) -> Baseline {
         assert!(!runs.is_empty(), "a baseline has a run");
-        Baseline { sum: (runs.len() > 1).then(|| sum(&runs, sketch)), runs, concurrent: None, sketch: sketch.clone() }
+        Baseline {
+            sum: (runs.len() > 1).then(|| sum(&runs, sketch)),
+            runs,
+            concurrent: None,
+            stretch_periods: None,
+            sketch: sketch.clone(),
+        }
     }
 
     /// Returns the events of all runs.
@@ -42,6 +50,7 @@ impl Baseline {
             now: observed(run)?,
             baselines,
             is_paired: false,
+            stretch_periods: self.stretch_periods,
             threshold: Threshold::among(rows),
             sketch: &self.sketch,
         })

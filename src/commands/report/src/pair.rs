@@ -18,6 +18,7 @@ pub fn compare_groups(mut pair: GroupPair, conditions: &[Condition], format: Opt
     let sketch =
         SketchConfig::new(pair.relative_accuracy).ok_or_else(|| unreadable("unsupported relative accuracy"))?;
     let label = label_of(&pair).map(str::to_owned);
+    let stretch_periods = pair.stretch_periods();
     let concurrent =
         pair.concurrent.map(|rollups| GroupRollups { windows_ms: pair.current.windows_ms.clone(), ..rollups });
     let has_selected_hours = pair.caveats.selected.is_some();
@@ -30,6 +31,7 @@ pub fn compare_groups(mut pair: GroupPair, conditions: &[Condition], format: Opt
     let lost_by_app = pair.caveats.coverage.as_ref().map(|coverage| coverage.lost);
     let run = Run { lost_by_app, ..run_of(pair.current)? };
     let mut baseline = Baseline::new(vec![run_of(pair.baseline)?], &sketch);
+    baseline.stretch_periods = stretch_periods;
     baseline.concurrent = concurrent.map(run_of).transpose()?;
     verdict::conclude(&verdict::print(&run, Some(&baseline), conditions, None, format, &sketch)?)
 }

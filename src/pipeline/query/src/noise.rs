@@ -4,7 +4,8 @@
 //! [`significance`](crate::significance) must also exceed two margins:
 //!
 //! - **Within a run,** each period of time counts as one sample (the method of batch means).
-//! - **Between runs,** each baseline counts as one sample. With one baseline, this variation is unknown.
+//! - **Between runs,** each baseline counts as one sample. With one baseline, this variation is unknown. The time before a moment is cut
+//!   into stretches as long as the time after it, and these count as the baselines.
 //!
 //! Two versions that ran side by side share their slow phases. Only their difference in each period then counts as noise.
 //!
@@ -58,6 +59,8 @@ pub struct Noise<'a> {
     pub baselines: Vec<Observed<'a>>,
     /// Whether the run and its only baseline have the same periods.
     pub is_paired: bool,
+    /// If the only baseline is the time before the run, how many of its periods last as long as the run.
+    pub stretch_periods: Option<usize>,
     /// The evidence that a difference needs.
     pub threshold: Threshold,
     /// The configuration of all sketches.
@@ -68,7 +71,7 @@ impl<'a> Noise<'a> {
     /// Returns the noise between two rows, each given as its events and the same events in periods.
     pub fn between(before: Row<'a>, now: Row<'a>, threshold: Threshold, sketch: &'a SketchConfig) -> Noise<'a> {
         let [before, now] = [before, now].map(|(whole, periods)| Observed { whole, periods, divisor: 1.0 });
-        Noise { now, baselines: vec![before], is_paired: false, threshold, sketch }
+        Noise { now, baselines: vec![before], is_paired: false, stretch_periods: None, threshold, sketch }
     }
 
     /// Returns whether the measured variation can explain a change. Without periods or further baselines, none is measured.
@@ -160,7 +163,13 @@ impl<'a> Noise<'a> {
 
     /// Returns the half-width of a prediction interval for one more run.
     fn between_runs(&self, criterion: Criterion) -> f64 {
-        let values: Vec<f64> = self.baselines.iter().filter_map(|run| run.scaled(criterion, self.sketch)).collect();
+        let values: Vec<f64> = match (self.stretch_periods, criterion) {
+            // Response times drift. Errors come in bursts instead, and an earlier one must not excuse those of a deploy.
+            (Some(periods), Criterion::Latency(Statistic::Quantile(_) | Statistic::Average)) => {
+                self.baselines[0].of_stretches(periods, criterion, self.sketch)
+            }
+            _ => self.baselines.iter().filter_map(|run| run.scaled(criterion, self.sketch)).collect(),
+        };
         if values.len() < 2 {
             return 0.0;
         }
@@ -186,6 +195,21 @@ impl Observed<'_> {
             Criterion::ErrorRate | Criterion::ErrorCount => value,
         };
         scaled.is_finite().then_some(scaled)
+    }
+
+    /// Returns [`Observed::scaled`] for each stretch of this many periods. Stretches are shorter if there would be fewer than two.
+    fn of_stretches(&self, periods: usize, criterion: Criterion, sketch: &SketchConfig) -> Vec<f64> {
+        let of_stretch = |periods: &[Rollup]| {
+            let mut whole = Rollup::default();
+            periods.iter().for_each(|period| whole.merge_whole(period, sketch));
+            let value =
+                (whole.count() > 0).then(|| Observed { whole: &whole, ..*self }.scaled(criterion, sketch))??;
+            Some([value, 1.0])
+        };
+        let stretches = self.periods.rchunks_exact(periods.min(self.periods.len() / 2).max(1));
+        let values = Vec::from_iter(stretches.filter_map(of_stretch));
+        let values = if values.len() >= PERIODS_MIN { without_incident(values) } else { values };
+        values.into_iter().map(|[value, _]| value).collect()
     }
 
     /// Returns the standard error of [`Observed::scaled`] in one direction.
@@ -320,6 +344,30 @@ mod tests {
                 student(normal, degrees)
             );
         }
+    }
+
+    #[test]
+    fn the_drift_before_a_moment_explains_a_slowdown_of_its_size_but_an_incident_explains_none() {
+        let sketch = SketchConfig::default();
+        let rollup = |all_ms: &[u64]| {
+            let mut rollup = Rollup::default();
+            for ms in all_ms {
+                (0..200).for_each(|_| rollup.record(ResponseTime(ms * NS_PER_MS), false, &sketch));
+            }
+            rollup
+        };
+        let explains = |levels: [u64; 6], to: u64, stretch_periods| {
+            let all_ms = levels.map(|ms| [ms; 4]).concat();
+            let periods = Vec::from_iter(all_ms.chunks(1).map(rollup));
+            let [before, now] = [rollup(&all_ms), rollup(&[to; 4])];
+            let noise = Noise::between((&before, &periods), (&now, &[]), Threshold::SINGLE, &sketch);
+            Noise { stretch_periods, ..noise }.explains(Criterion::Latency(Statistic::Average), 100.0, to as f64)
+        };
+        let drifting = [90, 110, 100, 88, 112, 100];
+        assert!(
+            explains(drifting, 115, Some(4)) && !explains(drifting, 115, None) && !explains(drifting, 140, Some(4))
+        );
+        assert!(!explains([100, 101, 100, 150, 100, 99], 130, Some(4)));
     }
 
     #[test]

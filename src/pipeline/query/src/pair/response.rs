@@ -155,6 +155,7 @@ struct Line<'a> {
 impl CompareResponse {
     /// Compares two groups.
     pub fn new(pair: GroupPair, measures: &Measures, sketch: &SketchConfig) -> CompareResponse {
+        let stretch_periods = pair.stretch_periods();
         let GroupPair { app_id, group_by, at, lacks_routes, times, caveats, current, baseline, concurrent, .. } = pair;
         // The times before and after a moment can differ in length, which is no change of the traffic.
         let span_ratio =
@@ -165,13 +166,17 @@ impl CompareResponse {
             let before = baseline.row(route);
             let now = current.row(route);
             let change = before.zip(now).map(|(before, now)| {
-                let noise = Noise::between(before, now, Threshold::SINGLE, sketch);
+                let noise = Noise { stretch_periods, ..Noise::between(before, now, Threshold::SINGLE, sketch) };
                 measures.compare(Judge::new(before.0, &noise, [baseline.missing, current.missing]), span_ratio)
             });
             let paired = concurrent.as_ref().and_then(|concurrent| concurrent.row(route));
             let missing = [paired.map_or(baseline.missing, |_| tested.missing), current.missing];
             let judged = paired.or(before).zip(now).and_then(|(before, now)| {
-                let noise = Noise { is_paired: paired.is_some(), ..Noise::between(before, now, threshold, sketch) };
+                let noise = Noise {
+                    is_paired: paired.is_some(),
+                    stretch_periods,
+                    ..Noise::between(before, now, threshold, sketch)
+                };
                 let judge = Judge { mix, ..Judge::new(before.0, &noise, missing) };
                 Verdicts::new(judge).map(|verdicts| (verdicts, verdicts.for_version(judge)))
             });

@@ -68,6 +68,12 @@ impl GroupPair {
         }
     }
 
+    /// Returns [`Noise::stretch_periods`](crate::noise::Noise::stretch_periods).
+    pub fn stretch_periods(&self) -> Option<usize> {
+        let periods = self.baseline.periods.get("").filter(|_| self.at.is_some())?.0.len() as u64;
+        Some((periods * self.current.active_ms()).div_ceil(self.baseline.active_ms().max(1)) as usize)
+    }
+
     /// Marks its decoded rollups with [`GroupPair::buckets`].
     pub fn mark_buckets(&mut self) {
         let Some(bounds) = self.buckets.clone().map(std::sync::Arc::new) else { return };
