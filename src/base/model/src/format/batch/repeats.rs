@@ -6,7 +6,7 @@
 //! Every replica runs this for every batch. It therefore reads only the names and the times, and checks nothing.
 
 use super::{Batch, LAYOUT, SCALE_AT, column, details, labels};
-use crate::domain::{LabelName, MS_PER_HOUR};
+use crate::domain::{EVENT_LABELS_MAX, LABEL_SETS_MAX, LabelName, MS_PER_HOUR};
 use crate::format::codec::{Error, Reader, unzigzag};
 
 /// What a series takes besides its text: lengths, separators, and the head of its chunk.
@@ -14,6 +14,9 @@ const SERIES_BYTES: u64 = 16;
 
 /// Repeating a name of this size costs little compared with the time of an event in another hour, which takes at least four bytes.
 const SHORT_NAME_BYTES: usize = 32;
+
+/// An hour has room for new sets of labels whenever it puts a label apart.
+const HOUR_SETS_MAX: usize = LABEL_SETS_MAX * EVENT_LABELS_MAX;
 
 /// The routes or the labels of a batch, in bytes of their series.
 #[derive(Default)]
@@ -65,13 +68,14 @@ fn read_repeated_bytes(bytes: &[u8]) -> Result<u64, Error> {
         routes = read_routes(&mut reader)?;
         column::skip(&mut reader, events)?;
     }
-    let (labels, per_route) =
+    let (labels, per_route, sets) =
         if columns & labels::LABELS != 0 { read_labels(&mut reader)? } else { Default::default() };
 
     // An event adds at most its own series to an hour, and an hour has at most all series.
-    let event_bytes = routes.event_bytes_max + labels.event_bytes_max;
+    let event_bytes = routes.event_bytes_max + labels.event_bytes_max + per_route.bytes_max;
     let route_bytes = (routes.total_bytes + routes.count * per_route.bytes_max).saturating_mul(per_route.count + 1);
-    let hour_bytes = route_bytes.saturating_add(labels.total_bytes);
+    let set_bytes = sets.min(HOUR_SETS_MAX) as u64 * labels.event_bytes_max;
+    let hour_bytes = route_bytes.saturating_add(labels.total_bytes + set_bytes);
     let mut time_ms = 0;
     let mut repeated_names = 0;
     let mut series_bytes = 0;
@@ -95,7 +99,8 @@ fn read_routes(reader: &mut Reader<'_>) -> Result<Texts, Error> {
     Ok(routes)
 }
 
-fn read_labels(reader: &mut Reader<'_>) -> Result<(Texts, PerRoute), Error> {
+/// Also returns the number of sets.
+fn read_labels(reader: &mut Reader<'_>) -> Result<(Texts, PerRoute, usize), Error> {
     let mut labels = Texts { count: reader.varint()?, ..Texts::default() };
     let mut per_route = PerRoute::default();
     let mut sizes = Vec::with_capacity(reader.remaining().min(labels.count as usize));
@@ -108,14 +113,15 @@ fn read_labels(reader: &mut Reader<'_>) -> Result<(Texts, PerRoute), Error> {
         labels.total_bytes += bytes;
         sizes.push(bytes);
     }
-    for _ in 0..reader.length()? {
+    let sets = reader.length()?;
+    for _ in 0..sets {
         let mut set_bytes = 0;
         for _ in 0..reader.length()? {
             set_bytes += sizes.get(reader.length()?).ok_or(reader.invalid("set of labels"))?;
         }
         labels.event_bytes_max = labels.event_bytes_max.max(set_bytes.min(labels.total_bytes));
     }
-    Ok((labels, per_route))
+    Ok((labels, per_route, sets))
 }
 
 /// Reads the times of an app's events, and returns in how many hours they lie at most. `time_ms` is the time of the last event read.
@@ -161,9 +167,9 @@ mod tests {
     }
 
     #[test]
-    fn only_further_hours_repeat_the_text() {
+    fn the_text_is_repeated_for_each_hour_and_not_for_each_event() {
         let region = [("region", "eu-central")];
-        assert_eq!(repeated("shop", 1000, &region), 0);
+        assert_eq!(repeated("shop", 1000, &region), 16 + SERIES_BYTES);
         assert_eq!(repeated("shop", 24 * MS_PER_HOUR, &region), 999 * (4 + 16 + SERIES_BYTES));
         assert_eq!(repeated("shop", 24 * MS_PER_HOUR, &[]), 0);
         assert_eq!(repeated(&"s".repeat(200), 24 * MS_PER_HOUR, &[]), 999 * 200);
@@ -172,14 +178,14 @@ mod tests {
     proptest! {
         #[test]
         fn the_series_of_all_hours_fit_into_the_bound(
-            events in prop::collection::vec(("[ab]", 0..5 * MS_PER_HOUR, "/[x-z]{1,2}", "[12]", "[p-r]"), 1..300),
+            events in prop::collection::vec(("[ab]", 0..5 * MS_PER_HOUR, "/[xy]", "[12]", "[p-t]{2}"), 1..600),
         ) {
             let mut builder = BatchBuilder::default();
             let mut series = BTreeSet::new();
-            for (app, time_ms, route, version, pod) in &events {
-                let (version, pod) = (version.repeat(40), pod.repeat(90));
-                add(&mut builder, app, *time_ms, route, &[("version", &version), ("instance", &pod)]);
-                let texts = [format!("{route}version{version}"), format!("instance{pod}")];
+            for (app, time_ms, route, version, others) in &events {
+                let (version, pod, tier) = (version.repeat(40), others[..1].repeat(90), others[1..].repeat(90));
+                add(&mut builder, app, *time_ms, route, &[("version", &version), ("instance", &pod), ("tier", &tier)]);
+                let texts = [format!("{route}version{version}"), format!("instance{pod}tier{tier}version{version}")];
                 series.extend(texts.map(|text| (app, time_ms / MS_PER_HOUR, text)));
             }
             let bytes = builder.finish();
