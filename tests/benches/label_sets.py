@@ -10,7 +10,7 @@ One busy app has 20 routes and one deploy in the six hours before the last midni
   ids      12 instances, and a label with a new value for each request
   sets-N   N / 4 instances, and four tiers that are independent of them. This shows what a limit of N sets costs.
 
-All times are CPU times of one node, which other work on the machine hardly changes. Queries run after a restart, so they read only files.
+All times are CPU times of one node. Queries run after a restart, so they read only files.
 
 Needs `pip install duckdb`.
 """
@@ -40,7 +40,8 @@ QUERIES = {
     "instance_1m": "series?step=1m&label=instance:pod-3",
     "export": "export?step=hour&group_by=instance",
 }
-# A query is repeated for at least this long, so that the node's other work hardly counts.
+# A query is repeated at least this often and for this long. Its fastest run counts, which has the least of the node's other work.
+QUERY_RUNS_MIN = 5
 QUERY_SECONDS = 0.3
 
 
@@ -68,12 +69,13 @@ def cpu_seconds(node: harness.Node) -> float:
 
 def query_ms(node: harness.Node, query: str) -> float:
     start, end = (time.strftime("%Y-%m-%dT%H", time.gmtime(seconds)) for seconds in (END - HOURS * 3600, END))
-    before, count = cpu_seconds(node), 0
-    while count < 3 or cpu_seconds(node) - before < QUERY_SECONDS:
+    times: list[float] = []
+    while len(times) < QUERY_RUNS_MIN or sum(times) < QUERY_SECONDS:
+        before = cpu_seconds(node)
         with urllib.request.urlopen(f"{node.url}/v1/{query}&app_id=shop&from={start}&to={end}") as response:
             response.read()
-        count += 1
-    return (cpu_seconds(node) - before) / count * 1000
+        times.append(cpu_seconds(node) - before)
+    return min(times) * 1000
 
 
 def measure(path: pathlib.Path, labels: list[str], options: argparse.Namespace) -> side_by_side.Figures:

@@ -133,7 +133,7 @@ fn hours_of(minutes: &Range<Minute>) -> Range<Hour> {
 /// Describes the largest cause of an app's losses in one period.
 fn describe(minute: Minute, causes: &[(u64, LabelValue)], instances: &[(u64, LabelValue)]) -> Option<RejectedPoints> {
     let (_, cause) = causes.iter().max()?;
-    // Labels are not stored in pairs. An instance certainly has this cause if the other causes cannot explain all of its losses.
+    // The labels of losses are stored apart. An instance certainly has this cause if the other causes cannot explain all of its losses.
     let others = causes.iter().filter(|(_, other)| other != cause);
     let of_others = others.fold(0u64, |sum, (requests, _)| sum.saturating_add(*requests));
     let named = instances.iter().filter(|(requests, name)| *requests > of_others && name.as_str() != LabelValue::OTHER);

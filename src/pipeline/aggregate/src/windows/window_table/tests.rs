@@ -176,6 +176,11 @@ fn labels_give_way_to_the_size_limit_before_minutes_and_routes() {
 fn table_without_sets(events: &[Detailed], labels: &[(&str, u64)]) -> WindowTable {
     let mut places = LabelPlaces::default();
     places.forbids_sets = true;
+    table_by(places, events, labels)
+}
+
+/// Like [`labeled_table_of`], but all entries share the places of labels, as they do on a leader.
+fn table_by(mut places: LabelPlaces, events: &[Detailed], labels: &[(&str, u64)]) -> WindowTable {
     let mut table = WindowTable::default();
     table.set_minutes_from(Some(Hour(24)));
     for entry in labeled_entries(events, labels, 0) {
@@ -238,7 +243,7 @@ fn an_event_is_stored_once_for_its_labels_and_again_only_for_a_label_with_too_ma
     // These response times give an event every label.
     let values = (0..).filter(|value| [2, 3, 1001].iter().all(|modulus| value % modulus != 0));
     let events: Vec<_> = values.take(300).map(|value| (0, 1, 1440, value, 200, 1)).collect();
-    let kinds = |labels: &[(&str, u64)]| counts_by_kind(&labeled_table_of(&events, labels, 0, WindowTable::default()));
+    let kinds = |labels: &[(&str, u64)]| counts_by_kind(&table_by(LabelPlaces::default(), &events, labels));
     let expected = |kinds: &[(&str, usize)]| {
         BTreeMap::from_iter(kinds.iter().map(|(kind, count)| (kind.to_string(), *count as u64)))
     };
@@ -296,7 +301,7 @@ proptest! {
     #[test]
     fn scans_of_one_label_do_not_depend_on_whether_it_is_in_sets(events in detailed_events(), values in 1u64..300) {
         let labels = [("version", 2), ("instance", values), ("region", 3)];
-        let tables = [table_without_sets(&events, &labels), labeled_table_of(&events, &labels, 0, WindowTable::default())];
+        let tables = [table_without_sets(&events, &labels), table_by(LabelPlaces::default(), &events, &labels)];
         let [apart, joined] = tables.map(|table| {
             let filters = labels.into_iter().flat_map(|(label, _)| {
                 [LabelFilter::Each(label.parse().unwrap()), LabelFilter::One(Label::new(label, &name(1, 0)).unwrap())]
@@ -316,7 +321,7 @@ proptest! {
         events in detailed_events(),
         values in 1u64..300,
     ) {
-        let table = labeled_table_of(&events, &[("version", 2), ("instance", values), ("region", 3)], 0, WindowTable::default());
+        let table = table_by(LabelPlaces::default(), &events, &[("version", 2), ("instance", values), ("region", 3)]);
         let labels = LabelFilter::new(vec![Label::new("version", &name(1, 0)).unwrap()], "instance".parse().ok());
         let whole = SeriesSelection::new(AppFilter::all(), Spans(vec![Minute(0)..Minute(7200)]), usize::MAX - 1);
         let page = table.series(&SeriesSelection { labels, ..whole }, &SketchConfig::default());
