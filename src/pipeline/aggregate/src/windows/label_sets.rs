@@ -3,6 +3,7 @@
 use super::exemplars::{Candidates, Text};
 use super::labels::{HashedLabel, Place};
 use super::series::{Admission, SeriesName, SeriesNumbers};
+use hashbrown::HashTable;
 use hourmark_model::domain::{AppId, Hour, LabelName};
 use hourmark_model::format::{LabelSet, LabelTable};
 use std::ops::Range;
@@ -17,8 +18,11 @@ pub struct ResolvedSets<'a> {
     round: u32,
     /// The role of the label that shares the series of the app's routes.
     per_route: Role,
-    /// The labels of the set that is being looked up.
+    /// The labels of the set that is being looked up, and their indexes.
     joined: Vec<HashedLabel<'a>>,
+    indexes: Vec<u32>,
+    /// Those of this round.
+    remainders: HashTable<Remainder>,
     /// By the index of the set.
     sets: Vec<ResolvedSet>,
     /// The numbers of the series of all sets. A set begins at the same place here as its labels do in the table.
@@ -30,6 +34,15 @@ struct BatchLabel<'a> {
     role: Role,
     /// The round and the hour for which its place was looked up, and that place.
     place: Option<(u32, Hour, LabelPlace<'a>)>,
+}
+
+/// What remains of sets without their labels that are apart. With a request ID, each event has its own set, but few remain, and their
+/// indexes are faster to compare than their texts.
+struct Remainder {
+    hash: u64,
+    indexes: Vec<u32>,
+    hour: Hour,
+    series: u32,
 }
 
 /// Where the events with a label count.
@@ -94,6 +107,8 @@ impl<'a> ResolvedSets<'a> {
             round: 0,
             per_route: Role::Version,
             joined: Vec::new(),
+            indexes: Vec::new(),
+            remainders: HashTable::new(),
             sets: vec![ResolvedSet::default(); table.set_count()],
             series: vec![0; table.member_count()],
         }
@@ -109,7 +124,7 @@ impl<'a> ResolvedSets<'a> {
     pub fn begin_app(&mut self, app: &str) {
         if !self.sets.is_empty() {
             self.app_number += 1;
-            self.round += 1;
+            self.begin_round();
             self.per_route = Role::of(LabelName::per_route(app));
         }
     }
@@ -183,19 +198,25 @@ impl<'a> ResolvedSets<'a> {
 
     /// Writes the series of a set and of its labels that are apart from `start` on, and returns where they end.
     fn add_others(&mut self, members: &[u32], start: usize, target: &mut Target<'_, '_>) -> usize {
-        // Usually, the table has the whole set already.
-        self.joined.clear();
-        self.joined.extend(members.iter().map(|label| self.labels[*label as usize].label));
-        if let Some(series) = target.numbers.current(SeriesName::of_set(&self.joined), target.hour) {
-            self.series[start] = series;
-            return start + 1;
+        // Usually, no label is apart, and the table has the whole set already.
+        if self.remainders.is_empty() {
+            self.joined.clear();
+            self.joined.extend(members.iter().map(|label| self.labels[*label as usize].label));
+            if let Some(series) = target.numbers.current(SeriesName::of_set(&self.joined), target.hour) {
+                self.series[start] = series;
+                return start + 1;
+            }
         }
         loop {
             self.joined.clear();
+            self.indexes.clear();
             let mut end = start;
-            for &label in members {
-                match self.place(label, target) {
-                    LabelPlace::InSet(label) => self.joined.push(label),
+            for &index in members {
+                match self.place(index, target) {
+                    LabelPlace::InSet(label) => {
+                        self.joined.push(label);
+                        self.indexes.push(index);
+                    }
                     LabelPlace::Apart(0) => {}
                     LabelPlace::Apart(series) => {
                         self.series[end] = series;
@@ -206,12 +227,31 @@ impl<'a> ResolvedSets<'a> {
             if self.joined.iter().all(|label| label.name == LabelName::VERSION) {
                 return end;
             }
-            if let Some(series) = target.series_of_set(&self.joined) {
+            let is_whole = self.joined.len() == members.len();
+            if let Some(series) = if is_whole { target.series_of_set(&self.joined) } else { self.remainder(target) } {
                 self.series[end] = series;
                 return end + 1;
             }
-            self.round += 1;
+            self.begin_round();
         }
+    }
+
+    /// Like [`Target::series_of_set`] for the joined labels, but remembers the result.
+    fn remainder(&mut self, target: &mut Target<'_, '_>) -> Option<u32> {
+        let hour = target.hour;
+        let hash = self.indexes.iter().fold(u64::from(hour.0), |hash, index| hash ^ self.label(*index).hash);
+        if let Some(known) = self.remainders.find(hash, |known| known.hour == hour && known.indexes == self.indexes) {
+            return Some(known.series);
+        }
+        let series = target.series_of_set(&self.joined)?;
+        let remainder = Remainder { hash, indexes: self.indexes.clone(), hour, series };
+        self.remainders.insert_unique(hash, remainder, |known| known.hash);
+        Some(series)
+    }
+
+    fn begin_round(&mut self) {
+        self.round += 1;
+        self.remainders.clear();
     }
 
     /// Many sets have the same label, so the result is remembered.
