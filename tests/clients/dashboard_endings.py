@@ -214,7 +214,7 @@ def a_closed_incident_stays_closed_after_restarts_and_the_recovery_of_two_others
 
 
 def a_past_list_from_the_records_lacks_the_numbers_of_the_recovery(page, node):
-    hourmark(node.url, "settings", "--minute-retention", "off")
+    hourmark(node.url, "settings", "--minute-retention", "off", "--yes")
     visit(page, f"{node.url}/#app=orders&from={iso(at(-30))}&to={iso(at(OUTAGE_END))}")
     expect(problems(page).locator(".evidence b")).to_have_text(re.compile("^80% errors"))
 
