@@ -157,6 +157,11 @@ test("a cluster whose warnings cannot be loaded is not healthy", async () => {
   }
 });
 
+test("hours that lack a label are not blamed on its combination", () => {
+  const coverage = { labels_apart: [{ label: "pod", dropped: true, hours: [YEAR] }] };
+  assert.match(openPage("", {}).run(`apartText(${JSON.stringify({ coverage })})`), /when “pod” was not stored for all requests/);
+});
+
 const timeOf = minute => new Date(minute * 60_000).toISOString();
 
 test("a rate ends where a source has read, unless the source lags beside other apps", () => {

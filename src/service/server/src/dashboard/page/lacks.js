@@ -28,11 +28,11 @@ function lossText({ lost = 0, lost_by_reason: reasons = {}, lost_by_app: apps = 
   return [causes, names.length > 0 && `The uncounted requests belong to ${names.join(", ")}${rest}.`];
 }
 
-/** Names the hours that a combination of labels lacks. @param {Covered | undefined} response */
+/** Names the hours that the selected labels lack. @param {Covered | undefined} response */
 export function apartText(response) {
-  const sentences = response?.coverage?.labels_apart?.map(({ label, hours: [first, ...later] }) => {
+  const sentences = response?.coverage?.labels_apart?.map(({ label, dropped, hours: [first, ...later] }) => {
     const time = spanText(spanOf(first)) + (later.length ? ` and ${counted(later.length, "later period")}` : "");
-    return `Left out: ${time}, when “${visibleName(label)}” was not stored together with other labels.`;
+    return `Left out: ${time}, when “${visibleName(label)}” was not stored ${dropped ? "for all requests" : "together with other labels"}.`;
   });
   return sentences?.join(" ");
 }
@@ -49,7 +49,7 @@ export function lacksNotices(response) {
   const remarks = [
     coverage.without_outcome && `The outcome of ${counted(coverage.without_outcome, "request")} is unknown, so errors may be missing.`,
     earlier?.lost && `Hourmark could not count ${counted(earlier.lost, "request")} in the earlier period.`,
-    earlier?.labels_apart && "The earlier period lacks some hours for this combination of labels.",
+    earlier?.labels_apart && "The earlier period lacks some hours for these labels.",
   ].filter(Boolean);
   return [
     warnings.map(text => text && h("p.notice.warn.lacks", {}, icon("alert"), h("span", {}, text))),

@@ -59,7 +59,7 @@ interface Coverage {
   lost_by_app?: Record<string, number>;
   without_outcome?: number;
   read_until?: string;
-  labels_apart?: { label: string; hours: Period[] }[];
+  labels_apart?: { label: string; dropped?: boolean; hours: Period[] }[];
 }
 interface Covered {
   coverage?: Coverage;

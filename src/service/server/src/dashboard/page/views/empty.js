@@ -133,7 +133,7 @@ export function emptyRange(state, { span, isComplete }) {
   const scope = state.label ? "for this filter " : state.route && "for this route ";
   if (!span) {
     const showApp = h("a.button", { href: link({ route: "", label: "" }) }, "Show the whole app");
-    if (scope) return message("search", `No events ${scope}${state.label.includes("\n") ? "were found" : "at any time"}`, showApp);
+    if (scope) return message("search", `No events ${scope}${state.label ? "were found" : "at any time"}`, showApp);
     if (state.app) return message("search", "App not found", h("p", {}, "This app has no events, or its data was deleted."), showAll);
     if (!state.search && state.env) return message("search", `No apps in “${visibleName(state.env)}”`, showAll);
     if (!state.search) return gettingStarted();
