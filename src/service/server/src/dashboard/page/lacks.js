@@ -32,7 +32,8 @@ function lossText({ lost = 0, lost_by_reason: reasons = {}, lost_by_app: apps = 
 export function apartText(response) {
   const sentences = response?.coverage?.labels_apart?.map(({ label, dropped, hours: [first, ...later] }) => {
     const time = spanText(spanOf(first)) + (later.length ? ` and ${counted(later.length, "later period")}` : "");
-    return `Left out: ${time}, when “${visibleName(label)}” was not stored ${dropped ? "for all requests" : "together with other labels"}.`;
+    const how = dropped ? "for all requests" : "together with other labels";
+    return `Left out: ${time}, when “${visibleName(label)}” was not stored ${how}.`;
   });
   return sentences?.join(" ");
 }
