@@ -104,6 +104,13 @@ fn a_combination_names_the_hours_in_which_a_label_had_too_many_values_and_has_no
         assert!(text.contains(&note) && text.contains("\"instance\""), "{line}: {text}");
     }
 
+    let earlier = format!("--from {} --to {} --compare previous -o table", time(start + 120), time(start + 180));
+    let text = run(node, &format!("top --app shop --group-by instance --label region:eu {earlier}"), 0);
+    assert!(text.contains("before: no known events") && text.contains("unknown") && !text.contains(" new"), "{text}");
+    let matcher = hourmark_client::encode("hourmark_requests_total{region='eu'}");
+    let list = node.query(&format!("/api/v1/label/instance/values?match[]={matcher}&start={}", start * 60));
+    assert!(list["warnings"].to_string().contains(&note), "{list}");
+
     let promql = |query: &str| {
         let query = hourmark_client::encode(&query.replace("ALL", "hourmark_requests_total"));
         request(&node.http, "GET", &format!("/api/v1/query?query={query}&time={}", (start + 180) * 60), &[], &[])
@@ -130,6 +137,39 @@ fn a_combination_names_the_hours_in_which_a_label_had_too_many_values_and_has_no
 }
 
 #[test]
+fn no_verdict_rests_on_the_hours_in_which_a_value_or_a_name_had_a_place() {
+    let cluster = single(&[]);
+    let node = &cluster.nodes[0];
+    let start = (Timestamp::now().as_second() / 3600 - 6) * 60;
+    let event = |app: &str, minute: i64, status: u16, labels: Value| {
+        let event = json!({"app_id": app, "timestamp": time(start + minute), "response_time_ms": 10, "status": status, "labels": labels});
+        format!("{event}\n")
+    };
+    let tenants = |app, minute, status| {
+        ["a", "b"].map(|name| event(app, minute, status, json!({"tenant": name})).repeat(400)).concat()
+    };
+    let values =
+        String::from_iter((0..1000).map(|number| event("values", 180, 200, json!({"tenant": format!("t{number}")}))));
+    let names = event("names", 180, 200, Value::from_iter((0..8).map(|number| (format!("k{number}"), "x"))));
+    node.post_surely("p", 1, &[tenants("values", 0, 200), tenants("names", 0, 200), values, names].concat());
+    node.post_surely("p", 2, &[tenants("values", 190, 500), tenants("names", 190, 500)].concat());
+
+    let note =
+        format!("leaves out the hours from {} to {}. Some events have lost", time(start + 180), time(start + 240));
+    for app in ["values", "names"] {
+        let line = format!("compare {app} --group-by tenant --value a --baseline b --fail-if errors>1%");
+        let text = run(node, &line, 1);
+        assert!(text.contains(&note) && text.contains("cannot be checked"), "{text}");
+        run(node, &format!("{line} --from {} --to {}", time(start), time(start + 120)), 0);
+    }
+    let budget = |path: &str| node.query(&format!("/v1/{path}&app_id=values&below=500&slo=99&from={}", time(start)));
+    assert_eq!(budget("summary?label=tenant:a")["slo"]["undecided_reason"], "labels_apart");
+    assert_eq!(budget("top?label=tenant:a")["coverage"]["labels_apart"][0]["dropped"], true);
+    assert_eq!(budget("series?step=1h&label=tenant:a")["missing_points"][0]["from"], time(start + 180));
+    assert_eq!(budget("summary?label=tenant:t7").get("coverage"), None);
+}
+
+#[test]
 fn compare_takes_two_values_of_any_label_or_the_times_around_a_moment() {
     let cluster = single(&[]);
     let node = &cluster.nodes[0];
@@ -151,6 +191,7 @@ fn compare_takes_two_values_of_any_label_or_the_times_around_a_moment() {
         (format!("--at {moment} --label region:eu --fail-if p95>+20%"), 0, "passed"),
         (format!("--at {moment} --label region:eu --fail-if route:p95>+20%"), 2, "remove the conditions on routes"),
         (format!("--at {moment} --last 5m"), 2, "is not within the time range"),
+        ("--at 2261-01-01".to_owned(), 2, "--at: "),
         ("--group-by instance --value pod-1 --baseline pod-3 --last 21m --fail-if p95>+20%".to_owned(), 1, "FAILED"),
         ("--group-by instance --value pod-0 --baseline pod-3 --fail-if p95>+20%".to_owned(), 0, "passed"),
         ("--group-by instance --value pod-9 --baseline pod-3".to_owned(), 3, "Values in this range: \"pod-0\""),

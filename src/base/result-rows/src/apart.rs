@@ -1,4 +1,4 @@
-//! The hours that a combination of labels lacks, and the notes that name them.
+//! The hours that a selection of labels lacks, and the notes that name them.
 
 use crate::times::Times;
 use serde::{Deserialize, Serialize};
@@ -10,12 +10,15 @@ const HEADER_PERIODS_MAX: usize = 4;
 /// The periods that a note names.
 const NAMED_PERIODS_MAX: usize = 3;
 
-/// A label that is stored apart from the others in some hours, because it had too many values, or because 0.8.0 or an earlier release
-/// has stored it. A query of this label alone has those hours.
+/// A label by which some hours cannot be selected. Unless it is `dropped`, it is stored apart from the others, because the app had too many
+/// combinations of labels, or because 0.8.0 or an earlier release has stored it. A query of this label alone has those hours.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct LabelApart {
     /// The name of the label.
     pub label: String,
+    /// True if the hours lack the selected value, but have events that have lost the label or count in its `(other)`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub dropped: bool,
     /// The hours, as ascending periods. In a header, the fourth period extends to the end of the last one.
     pub hours: Vec<Times>,
     /// If the query selects several apps, the number of those that lack any of these hours. The others are complete.
@@ -34,26 +37,34 @@ impl LabelApart {
         if let Some((kept, last)) = hours.last_mut().zip(self.hours.last()) {
             kept.to.clone_from(&last.to);
         }
-        LabelApart { label: self.label.clone(), hours, app_count: self.app_count, app_ids: Vec::new() }
+        LabelApart { label: self.label.clone(), hours, app_ids: Vec::new(), ..*self }
     }
 }
 
 /// Returns a note for each group of labels with the same hours. `range` follows "hours", and names their time range.
 pub(crate) fn sentences(all: &[LabelApart], range: &str) -> Vec<String> {
-    let is_alike = |one: &LabelApart, next: &LabelApart| (&one.hours, &one.app_ids) == (&next.hours, &next.app_ids);
+    let is_alike = |one: &LabelApart, next: &LabelApart| {
+        (one.dropped, &one.hours, &one.app_ids) == (next.dropped, &next.hours, &next.app_ids)
+    };
     let sentence = |labels: &[LabelApart]| {
-        let LabelApart { hours, app_count, app_ids, .. } = &labels[0];
+        let LabelApart { dropped, hours, app_count, app_ids, .. } = &labels[0];
         let periods = hours.iter().take(NAMED_PERIODS_MAX).map(|Times { from, to }| format!("from {from} to {to}"));
         let periods = listed(periods.collect(), hours.len(), "later period");
         let apps = app_count
             .map(|count| listed(app_ids.iter().map(|app| format!("{app:?}")).collect(), count as usize, "app"));
         let apps = apps.map(|apps| format!(" of {apps}")).unwrap_or_default();
         let names = listed(labels.iter().map(|one| format!("{:?}", one.label)).collect(), 0, "");
-        let (noun, subject) = if labels.len() == 1 { ("label", "it") } else { ("labels", "they") };
-        format!(
-            "The result leaves out the hours{range} {periods}{apps}. The {noun} {names} cannot be combined with others there, \
-             because {subject} had too many values, or because the data is from Hourmark 0.8.0 or earlier."
-        )
+        let (noun, them) = if labels.len() == 1 { ("label", "it") } else { ("labels", "them") };
+        let why = match dropped {
+            true => {
+                format!("Some events have lost the {noun} {names} there, through a limit, an erasure or an expiry.")
+            }
+            false => format!(
+                "The {noun} {names} cannot be combined with others there, because the app had too many combinations of labels, or \
+                 because the data is from Hourmark 0.8.0 or earlier. A query without {them}, or of a single label, has these hours."
+            ),
+        };
+        format!("The result leaves out the hours{range} {periods}{apps}. {why}")
     };
     all.chunk_by(is_alike).map(sentence).collect()
 }
@@ -75,7 +86,13 @@ mod tests {
 
     fn apart(label: &str, periods: usize) -> LabelApart {
         let hours = (0..periods).map(|hour| Times { from: format!("{hour}:00"), to: format!("{hour}:59") });
-        LabelApart { label: label.to_owned(), hours: hours.collect(), app_count: None, app_ids: Vec::new() }
+        LabelApart {
+            label: label.to_owned(),
+            dropped: false,
+            hours: hours.collect(),
+            app_count: None,
+            app_ids: Vec::new(),
+        }
     }
 
     #[test]

@@ -28,7 +28,7 @@ pub struct Coverage {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub read_until: Option<String>,
-    /// If the query combines labels, those that are not stored together with the others in some hours. The result leaves these hours out.
+    /// The labels of the query by which some hours cannot be selected. The result leaves these hours out.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub labels_apart: Vec<LabelApart>,
 }
@@ -81,6 +81,16 @@ impl Coverage {
         self.lost = self.lost.saturating_add(requests);
         let of_reason = self.lost_by_reason.entry(reason.to_owned()).or_default();
         *of_reason = of_reason.saturating_add(requests);
+    }
+
+    /// Returns words for a result or a range without events, which do not deny the hours that it leaves out.
+    pub fn no_events(coverage: Option<&Coverage>) -> &'static str {
+        if Coverage::leaves_out_hours(coverage) { "no known events" } else { "no events" }
+    }
+
+    /// Returns whether a result with this coverage leaves out hours.
+    pub fn leaves_out_hours(coverage: Option<&Coverage>) -> bool {
+        coverage.is_some_and(|coverage| !coverage.labels_apart.is_empty())
     }
 
     /// Returns it, unless nothing is lacking.

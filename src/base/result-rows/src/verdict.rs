@@ -22,7 +22,7 @@ pub struct Missing {
     pub cut_good: u64,
     /// The same for the requests that may be bad.
     pub cut_bad: u64,
-    /// Whether a combination of labels leaves hours out. They may have any number of its requests.
+    /// Whether the selected labels leave hours out. They may have any number of its requests.
     pub has_labels_apart: bool,
 }
 
@@ -42,7 +42,7 @@ pub enum UndecidedReason {
     MixedEnvironments,
     /// Service hours begin or end within a stored hour.
     CutHours,
-    /// The combination of labels is not stored for some hours.
+    /// The selected labels are not stored for some hours.
     LabelsApart,
 }
 
@@ -147,7 +147,7 @@ impl UndecidedReason {
             UndecidedReason::LaggingSource => "lagging source",
             UndecidedReason::MixedEnvironments => "mixed with staging",
             UndecidedReason::CutHours => "rounded service hours",
-            UndecidedReason::LabelsApart => "hours without this combination",
+            UndecidedReason::LabelsApart => "hours without these labels",
         }
     }
 }

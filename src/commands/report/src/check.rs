@@ -132,7 +132,9 @@ impl Condition {
             return Ok(format!("{text}, but chance can explain that"));
         };
         let advice = match pair.noise.baselines.len() {
-            _ if pair.mix.is_some() || pair.noise.is_paired => "compare a longer period",
+            _ if pair.mix.is_some() || pair.noise.is_paired || pair.noise.stretch_periods.is_some() => {
+                "compare a longer period"
+            }
             ..BASELINES_ADVISED => "repeat the run, and pass three baselines",
             _ => "repeat the run",
         };

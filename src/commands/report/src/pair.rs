@@ -45,16 +45,18 @@ pub fn label_of(pair: &GroupPair) -> Option<&str> {
 ///
 /// It looks only at the numbers of requests. Checking the conditions again and again would give chance many tries to fail one.
 pub fn awaited(pair: &GroupPair, conditions: &[Condition]) -> Option<String> {
-    let needed = |has_part: fn(&Condition) -> bool| {
-        let needed = conditions.iter().filter(|condition| has_part(condition)).map(Condition::requests_needed);
-        if conditions.is_empty() { SHARE_REQUESTS_MIN as u64 } else { needed.fold(1, u64::max) }
-    };
-    let of_current = (&pair.current, needed(|_| true));
     // The time before a moment gets no more requests.
-    let of_baseline = pair.at.is_none().then(|| (&pair.baseline, needed(|condition| condition.is_relative)));
-    for (group, needed) in std::iter::once(of_current).chain(of_baseline) {
-        let count = group.total.as_ref().map_or(0, |total| total.0.count());
-        if count < needed {
+    let groups = std::iter::once((&pair.current, false)).chain(pair.at.is_none().then_some((&pair.baseline, true)));
+    for (group, is_baseline) in groups {
+        let total = group.total.as_ref().map(|total| &total.0);
+        let (requests, events) = total.map_or((0, 0), |total| (total.count(), total.events()));
+        let own = conditions.iter().filter(|condition| condition.is_relative || !is_baseline);
+        // Chance depends on the events that were received, whatever their weights.
+        let needs =
+            own.map(|one| (if one.measure == Measure::Count { requests } else { events }, one.requests_needed()));
+        let least = (events, if conditions.is_empty() { SHARE_REQUESTS_MIN as u64 } else { 1 });
+        let unmet = needs.chain([least]).filter(|(count, needed)| count < needed);
+        if let Some((count, needed)) = unmet.max_by_key(|(_, needed)| *needed) {
             return Some(format!("{count} of {needed} requests {} have arrived", describe(label_of(pair), group)));
         }
     }
@@ -91,7 +93,8 @@ fn describe(label: Option<&str>, group: &GroupRollups) -> String {
 
 /// Fails with [`Exit::NotFound`] if the group has no events.
 pub fn run_of(app_id: &str, label: Option<&str>, rollups: GroupRollups) -> Result<Run, Failure> {
-    let no_events = format!("no events {} of app {app_id:?}", describe(label, &rollups));
+    let known = if rollups.missing.has_labels_apart { "known " } else { "" };
+    let no_events = format!("no {known}events {} of app {app_id:?}", describe(label, &rollups));
     let GroupRollups { version: name, total, routes, windows_ms, periods, missing, .. } = rollups;
     let mut activity = Activity::default();
     for window in windows_ms {
@@ -211,6 +214,18 @@ mod tests {
         ] {
             assert_eq!(awaited(counts, at, conditions).as_deref(), expected, "{counts:?} {conditions:?}");
         }
+    }
+
+    #[test]
+    fn a_comparison_waits_for_samples_and_not_for_their_weights() {
+        let (sketch, weight) = (SketchConfig::default(), domain::Weight(100.try_into().unwrap()));
+        let sample = Rollup::weighted(ResponseTime(NS_PER_MS), weight, domain::Outcome::UNKNOWN, false, &sketch);
+        let mut total = Rollup::default();
+        (0..10).for_each(|_| total.merge(&sample, &sketch));
+        let sampled = GroupRollups { total: Some(EncodedRollup(total)), ..version(&[]) };
+        let pair = GroupPair::new("shop", Times::from(&(Minute(0)..Minute(1))), [version(&[(0, 500)]), sampled], 0.01);
+        let awaited = |condition: &str| awaited(&pair, &[condition.parse().unwrap()]);
+        assert!(awaited("p95>+20%").unwrap().starts_with("10 of 100") && awaited("count<1000").is_none());
     }
 
     #[test]

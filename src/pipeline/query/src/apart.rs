@@ -1,8 +1,9 @@
-//! Places the hours that a combination of labels has left out in the apps and periods of a result. Pure.
+//! Places the hours that a selection of labels has left out in the apps and periods of a result. Pure.
 
+use crate::read::extent::Marks;
 use hourmark_model::domain::{AppId, Hour, LabelName, Minute};
 use hourmark_result_rows::{LabelApart, Times};
-use hourmark_scan::{ApartHours, AppFilter, Spans, TimeFilter};
+use hourmark_scan::{AppFilter, Spans, TimeFilter};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -14,8 +15,9 @@ type Periods = Vec<Range<Hour>>;
 
 /// The hours that some apps lack in some periods. By default, none.
 #[derive(Debug, Clone, Default)]
-pub struct LabelsApart {
-    apps: BTreeMap<AppId, BTreeMap<LabelName, Periods>>,
+pub(crate) struct LabelsApart {
+    /// By the label, and by [`LabelApart::dropped`].
+    apps: BTreeMap<AppId, BTreeMap<(LabelName, bool), Periods>>,
     /// The hours that each period of the result overlaps.
     periods: Vec<Range<Hour>>,
     /// Whether the query can select more than one app.
@@ -23,19 +25,20 @@ pub struct LabelsApart {
 }
 
 impl LabelsApart {
-    /// Keeps those of the `found` hours that belong to these apps and periods.
-    pub fn new(found: &ApartHours, apps: &[AppFilter], periods: &Spans) -> LabelsApart {
-        if found.is_empty() {
+    /// Keeps those of the marked hours that belong to these apps and periods.
+    pub fn new(marks: &Marks, apps: &[AppFilter], periods: &Spans) -> LabelsApart {
+        if marks.apart.is_empty() && marks.dropped.is_empty() {
             return LabelsApart::default();
         }
         let periods = Vec::from_iter(periods.0.iter().map(|period| period.start.hour()..period.end.next_hour()));
         let covered = TimeFilter::new(joined(periods.clone()).iter().map(minutes_of));
         let has_several_apps = !matches!(apps, [only] if !only.is_prefix);
         let mut apart = LabelsApart { apps: BTreeMap::new(), periods, has_several_apps };
-        for (app, name, hour) in found.hours() {
+        let found = marks.apart.hours().map(|one| (one, false)).chain(marks.dropped.hours().map(|one| (one, true)));
+        for ((app, name, hour), dropped) in found {
             if covered.next_hour(hour) == Some(hour) && apps.iter().any(|filter| filter.has(app.as_str())) {
                 extend(
-                    apart.apps.entry(app.clone()).or_default().entry(name.clone()).or_default(),
+                    apart.apps.entry(app.clone()).or_default().entry((name.clone(), dropped)).or_default(),
                     hour..Hour(hour.0 + 1),
                 );
             }
@@ -54,7 +57,7 @@ impl LabelsApart {
         let wanted = place.map_or(Some(Hour(0)..Hour(u32::MAX)), |place| self.periods.get(place).cloned());
         let Some(wanted) = wanted else { return Vec::new() };
         let apps = app.map_or_else(|| self.apps.range::<AppId, _>(..), |app| self.apps.range::<AppId, _>(app..=app));
-        let mut labels: BTreeMap<&LabelName, (Periods, Vec<&AppId>)> = BTreeMap::new();
+        let mut labels: BTreeMap<&(LabelName, bool), (Periods, Vec<&AppId>)> = BTreeMap::new();
         for (app, (name, periods)) in apps.flat_map(|(app, labels)| labels.iter().map(move |label| (app, label))) {
             let later = &periods[periods.partition_point(|period| period.end <= wanted.start)..];
             let overlapping = &later[..later.partition_point(|period| period.start < wanted.end)];
@@ -66,8 +69,9 @@ impl LabelsApart {
                 apps.push(app);
             }
         }
-        let describe = |(name, (hours, apps)): (&LabelName, (Periods, Vec<&AppId>))| LabelApart {
+        let describe = |((name, dropped), (hours, apps)): (&(LabelName, bool), (Periods, Vec<&AppId>))| LabelApart {
             label: name.to_string(),
+            dropped: *dropped,
             hours: joined(hours).iter().map(|hours| Times::from(&minutes_of(hours))).collect(),
             app_count: names_apps.then_some(apps.len() as u64),
             app_ids: apps.iter().filter(|_| names_apps).take(LISTED_APPS_MAX).map(ToString::to_string).collect(),

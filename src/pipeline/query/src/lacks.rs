@@ -1,4 +1,4 @@
-//! Finds what a result lacks: lost requests, time that a source has not read yet, and hours without its combination of labels.
+//! Finds what a result lacks: lost requests, time that a source has not read yet, and hours without its labels.
 //!
 //! Each read of a partition names the apps that may have losses, so a complete result costs no further read. A loss has no route and no
 //! label, so it counts against every part of its app.
@@ -75,7 +75,7 @@ impl Query {
         Box::pin(async move {
             let is_of_one_app = matches!(apps, [apps] if !apps.is_prefix);
             let mut lacks = Lacks { now: Minute::at(self.conditions().now()), is_of_one_app, ..Lacks::default() };
-            lacks.apart = LabelsApart::new(&self.marks().apart, apps, periods);
+            lacks.apart = LabelsApart::new(&self.marks(), apps, periods);
             lacks.apart.apps().for_each(|app| drop(lacks.apps.insert(app.clone(), AppLacks::default())));
             let lossy = self.marked_lossy(apps);
             if !lossy.is_empty() && !periods.0.is_empty() {

@@ -55,6 +55,7 @@ pub mod calls;
 pub mod cases;
 pub mod changes;
 pub mod deploys;
+mod dropped;
 pub mod error;
 pub mod events;
 mod execute;

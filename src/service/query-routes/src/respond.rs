@@ -285,8 +285,8 @@ pub fn app_error_response<'a>(
             Err(error) => return to_problem(&error).into_response(),
         };
         let mut detail = explain_no_events(app, searched, is_known, as_of.as_ref());
-        if coverage.as_ref().is_some_and(|coverage| !coverage.labels_apart.is_empty()) {
-            detail = format!("not all hours have this combination of labels, and the others have {detail}");
+        if Coverage::leaves_out_hours(coverage.as_ref()) {
+            detail = format!("not all hours are stored with these labels, and the others have {detail}");
         }
         let lacks_quarantined = query.lacks_quarantined();
         if lacks_quarantined {

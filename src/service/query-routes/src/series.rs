@@ -147,6 +147,9 @@ async fn series(query: Query, Incoming { caller, parameters, headers, .. }: Inco
             let scan = Scan::new(apps.clone(), periods.clone(), Reduction::Totals).filtered(&filter);
             let scan = covered.restrict(scan, grid);
             let found = query.total_rows(scan.clone(), &measures, &consistency).await?;
+            if found.has_overflow {
+                query.find_overflowed(&apps, &filter.labels, periods.hours(), &consistency).await?;
+            }
             let lacks = query.lacks(&apps, &periods, &scan.times, &consistency).await?;
             let lacks = measures.read_staging(&query, &scan, lacks, &consistency).await?;
             let caveats = Caveats { selected: covered.selected(grid), cut, ..Caveats::default() };

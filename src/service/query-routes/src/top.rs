@@ -232,6 +232,9 @@ impl Top {
         let scan = self.scan(self.apps.clone(), periods, Reduction::TopK(self.ranking.clone()), grid);
         let (found, as_of) = query.run_scan(scan.clone(), &self.consistency).await?;
         let found = Arc::new(self.place_new_groups(query, found, &scan.periods, grid).await?);
+        if found.has_overflow {
+            query.find_overflowed(&self.apps, &self.filter.labels, scan.periods.hours(), &self.consistency).await?;
+        }
         let lacks = query.lacks(&self.apps, &scan.periods, &scan.times, &self.consistency).await?;
         let lacks = self.measures.read_staging(query, &scan, lacks, &self.consistency).await?;
         let changes = async {

@@ -10,6 +10,7 @@ use hourmark_console::runtime::block_on;
 use hourmark_model::domain::{Label, LabelName, format_duration, parse_duration};
 use hourmark_query::response::labels::LabelValuesResponse;
 use hourmark_report::{Condition, Format, GroupPair, awaited, compare_groups, label_of};
+use hourmark_result_rows::Coverage;
 use std::cmp::Reverse;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
@@ -20,7 +21,7 @@ const LISTED_MAX: usize = 20;
 /// How often `--wait` counts the requests.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Compare two versions of an app, two values of any label, or before with after
+/// Compare two versions of an app, two label values, or two times
 ///
 /// Prints the same report as `report --baseline`. Routes are compared too, unless a label other than `version` selects the events. The
 /// default range is the last 24 hours, or with --at the hour before and the hour after that time.
@@ -103,6 +104,7 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if client.lacks_quarantined() && !fail_if.is_empty() {
         return Err(Failure::new(Exit::Failed, "the conditions cannot be checked while events are quarantined"));
     }
+    let leaves_out_hours = Coverage::leaves_out_hours(pair.caveats.coverage.as_ref());
     let clock = range.clock();
     let selected = if arguments.schedule.is_empty() { "" } else { "in the selected hours " };
     let times = format!("{selected}{}", clock.range(&pair.times));
@@ -124,6 +126,9 @@ async fn execute(arguments: &Arguments) -> Outcome {
         tell("note: routes are stored only with the label version, so another mix of routes may explain a difference");
     }
     match compare_groups(pair, &arguments.noise.applied_to(fail_if), arguments.format) {
+        Err(Failure { exit: Exit::NotFound, message }) if leaves_out_hours => {
+            Err(Failure::new(exit, format!("{message} {times}")))
+        }
         Err(Failure { exit: Exit::NotFound, message }) => {
             let hint = hint(&client, app, label.as_deref(), range).await;
             Err(Failure::new(exit, format!("{message} {times}{hint}\nIf it is too early, add --wait 10m.")))
@@ -143,14 +148,23 @@ impl Arguments {
                 let why = "--fail-if: routes are stored only together with the label version, so remove the conditions on routes";
                 return Err(Failure::new(Exit::Usage, why));
             }
-            let Some(((deadline, wait), lacking)) = deadline.zip(awaited(&pair, &self.fail_if)) else {
+            // No further request can decide what the hours that are left out leave undecided.
+            let lacking = awaited(&pair, &self.fail_if).filter(|_| !pair.current.missing.has_labels_apart);
+            let Some(((deadline, wait), lacking)) = deadline.zip(lacking) else {
                 return Ok((pair, None));
             };
             if Instant::now() >= deadline {
                 return Ok((pair, Some(format!("after {}, {lacking}", format_duration(wait)))));
             }
             if told.as_ref() != Some(&lacking) {
-                tell(format_args!("waiting: {lacking}"));
+                // A misspelled name should not cost the whole wait.
+                let is_doubtful = told.is_none() && pair.baseline.total.is_none();
+                let hint = if is_doubtful {
+                    hint(client, &self.app, label_of(&pair), &self.range).await
+                } else {
+                    String::new()
+                };
+                tell(format_args!("waiting: {lacking}{hint}"));
             }
             // A time such as `now` must not move on.
             (at, told) = (pair.at, Some(lacking));

@@ -335,7 +335,6 @@ impl Compare {
 pub fn flag(parameter: &str) -> String {
     match parameter {
         "q" => "--quantiles".to_owned(),
-        "at" => "--to".to_owned(),
         "app_id" => "--app".to_owned(),
         _ => format!("--{}", parameter.replace('_', "-")),
     }

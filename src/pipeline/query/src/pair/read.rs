@@ -110,8 +110,17 @@ impl Query {
                 times,
                 consistency,
             });
+            if let Division::At(at) = groups.division
+                && window == Resolution::Hour
+                && old.period.is_empty()
+            {
+                let why =
+                    format!("only whole hours are stored around {at}, so give a full hour, or a longer time range");
+                return Err(InvalidParameter::new("at", why).into());
+            }
             let (new_windows, as_of) = new.windows(&new.period, window).await?;
             let (old_windows, _) = old.windows(&old.period, window).await?;
+            let [old_overflows, new_overflows] = [old.find_dropped().await?, new.find_dropped().await?];
             let old_span = span_of(&old_windows).unwrap_or(old.period.clone());
             let mut new_span = span_of(&new_windows).unwrap_or(new.period.clone());
             let (group_by, at) = match &groups.division {
@@ -134,8 +143,16 @@ impl Query {
             let totals = current.total.iter().chain(&baseline.total);
             let buckets = totals.filter_map(|total| total.0.buckets().cloned()).reduce(|all, next| all.union(&next));
             let both = [
-                GroupRollups { windows_ms: self.so_far_ms(&old_windows, times), ..baseline },
-                GroupRollups { windows_ms: self.so_far_ms(&new_windows, times), ..current },
+                GroupRollups {
+                    windows_ms: self.so_far_ms(&old_windows, times),
+                    has_overflow: baseline.has_overflow || old_overflows,
+                    ..baseline
+                },
+                GroupRollups {
+                    windows_ms: self.so_far_ms(&new_windows, times),
+                    has_overflow: current.has_overflow || new_overflows,
+                    ..current
+                },
             ];
             let mut pair = GroupPair {
                 group_by,
@@ -249,10 +266,17 @@ impl Reader<'_> {
         })
     }
 
+    /// Notes the hours in which its events may have lost one of its labels. Returns whether they may count in `(other)`.
+    async fn find_dropped(&self) -> Result<bool, Error> {
+        let (labels, hours) = (self.labels.selected(), self.period.start.hour()..self.period.end.next_hour());
+        self.query.find_refused(self.app, labels, hours.clone(), self.consistency).await?;
+        self.query.find_overflowed(&[AppFilter::named(self.app)], labels, hours, self.consistency).await
+    }
+
     async fn find_missing(&self, group: &mut GroupRollups, span: Range<Minute>) -> Result<(), Error> {
         let counted = group.total.as_ref().map_or(0, |total| total.0.count());
         // The hours that its labels leave out show no events, so they can lie outside its span.
-        let has_labels_apart = self.labels.is_combined()
+        let has_labels_apart = self.labels != LabelFilter::Merged
             && self.lacks(self.period.clone()).await?.missing(Within::default(), counted).has_labels_apart;
         group.missing = Missing { has_labels_apart, ..self.lacks(span).await?.missing(Within::default(), counted) };
         Ok(())

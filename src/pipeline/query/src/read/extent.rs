@@ -29,12 +29,15 @@ pub(crate) struct Marks {
     pub lossy_apps: Vec<AppId>,
     /// The hours that combinations of labels have left out.
     pub apart: ApartHours,
+    /// The hours in which events may have lost a selected label.
+    pub dropped: ApartHours,
 }
 
 impl Marks {
     pub fn add(&mut self, other: Marks) {
         self.lacks_quarantined |= other.lacks_quarantined;
         self.apart.add_all(&other.apart);
+        self.dropped.add_all(&other.dropped);
         for app in other.lossy_apps {
             if self.lossy_apps.len() <= NAMED_APPS_MAX && !self.lossy_apps.contains(&app) {
                 self.lossy_apps.push(app);

@@ -216,6 +216,9 @@ impl Export {
         // The headers are sent before the rows are read.
         query.check_quarantine(self.apps.clone(), periods.hours(), &self.consistency).await?;
         query.find_apart(&scan, &self.consistency).await?;
+        if overflowed == Some(true) {
+            query.find_overflowed(&self.apps, &self.filter.labels, periods.hours(), &self.consistency).await?;
+        }
         let apart_hour_count = query.apart_hour_count();
         let lacks = query.lacks(&self.apps, periods, &scan.times, &self.consistency).await?;
         let lacks = self.measures.read_staging(query, &scan, lacks, &self.consistency).await?;

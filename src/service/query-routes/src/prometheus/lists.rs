@@ -237,6 +237,10 @@ impl ApiRequest {
                 collection = self.scan(collection, &listed, requests, regex_bytes).await?;
             }
             let now = self.query.conditions().now();
+            if let Some(hours) = collection.hours(now).filter(|_| self.query.apart_hour_count() > 0) {
+                let extent = Scan::new(listed.filters.clone(), hours, Reduction::Apps);
+                warnings.extend(self.lack_warnings(&listed.selector.apps, &extent).await?);
+            }
             let hours = if detail == Detail::Names { collection.last_hours(now) } else { collection.hours(now) };
             for name in self.label_names(&listed, hours).await? {
                 for requests in &listed.labeled {

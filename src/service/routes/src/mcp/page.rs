@@ -3,8 +3,8 @@
 use super::responses::Context;
 use hourmark_model::domain::{EventTime, Hour, Resolution};
 use hourmark_result_rows::{
-    Comparison, Cut, Incomplete, Judgement, Measured, Milliseconds, Numbers, SelectedTime, Times, Topic, Verdict,
-    Wording,
+    Caveats, Comparison, Coverage, Cut, Incomplete, Judgement, Measured, Milliseconds, Numbers, SelectedTime, Times,
+    Topic, Verdict, Wording,
 };
 use std::fmt::Write as _;
 
@@ -237,9 +237,10 @@ pub fn quantile(row: &Numbers, q: f64) -> Option<f64> {
 }
 
 /// Lists the significant changes of a row as factors, such as `p95 x2.10`.
-pub fn changes(comparison: Option<&Comparison>) -> String {
+pub fn changes(comparison: Option<&Comparison>, caveats: &Caveats) -> String {
     let Some(Comparison { before, count, error_rate, average, median, quantiles, below, .. }) = comparison else {
-        return "no earlier requests".to_owned();
+        let is_unknown = Coverage::leaves_out_hours(caveats.compared_coverage.as_ref());
+        return if is_unknown { "unknown" } else { "no earlier requests" }.to_owned();
     };
     let percentiles = Vec::from_iter(before.numbers.quantiles.iter().map(|found| percentile(found.q)));
     let mut all = vec![

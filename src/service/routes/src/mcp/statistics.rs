@@ -6,7 +6,7 @@ use super::responses::{Context, Response as _};
 use hourmark_model::domain::{Hour, MS_PER_HOUR};
 use hourmark_query::response::SummaryResponse;
 use hourmark_query::response::overview::{Point, SeriesResponse, TopResponse};
-use hourmark_result_rows::{Comparison, Measured};
+use hourmark_result_rows::{Comparison, Coverage, Measured};
 
 /// An hour by minute fits into a result. A series is never cut, because that would lose its newest rows.
 const POINTS_MAX: usize = 62;
@@ -45,7 +45,7 @@ pub async fn statistics(api: &Api, given: Parameters) -> Outcome {
         if let Some(change) = change {
             page.line(format!("In the earlier range:\n{}", page::statistics(&change.before)));
         }
-        page.line(format!("Significant changes: {}.", changes(change.as_ref())));
+        page.line(format!("Significant changes: {}.", changes(change.as_ref(), &response.caveats)));
     }
     Ok(page.finish())
 }
@@ -145,7 +145,8 @@ pub async fn rank(api: &Api, given: Parameters) -> Outcome {
     let response: TopResponse = api.get(&given).await?;
     let mut page = Page::of(api.now, &response.context());
     let Some(total) = &response.total else {
-        page.none("No requests match.");
+        let is_unknown = Coverage::leaves_out_hours(response.caveats.coverage.as_ref());
+        page.none(if is_unknown { "No requests match in the other hours." } else { "No requests match." });
         return Ok(page.finish());
     };
     let has_change = given.get("compare").is_some();
@@ -157,7 +158,7 @@ pub async fn rank(api: &Api, given: Parameters) -> Outcome {
     let cells = |numbers: &Measured, change: Option<&Comparison>| {
         let earlier = change.map_or(no_values.clone(), |change| page::statistics(&change.before));
         match has_change {
-            true => format!("{},{earlier},{}", page::statistics(numbers), changes(change)),
+            true => format!("{},{earlier},{}", page::statistics(numbers), changes(change, &response.caveats)),
             false => page::statistics(numbers),
         }
     };

@@ -117,15 +117,16 @@ pub async fn rollups(client: &QueryClient<'_>, arguments: &Arguments, step: Step
     let given = [("from", from.as_deref()), ("until", to.as_deref()), ("in the last", last)].into_iter();
     let range: String = given.filter_map(|(word, time)| Some(format!(" {word} {}", time?))).collect();
     let app = format!("app {:?}{}", arguments.app, arguments.filter.description());
+    let none = Coverage::no_events(found.caveats.coverage.as_ref());
     let Some(cut) = found.caveats.cut else {
-        return Err(Failure::new(Exit::NotFound, format!("no events for {app}{range}")));
+        return Err(Failure::new(Exit::NotFound, format!("{none} for {app}{range}")));
     };
     if let Some(gap) = query.rounding_gap(step).await {
         return Err(Failure::new(Exit::NotFound, format!("no result for {app}\n{}", gap.detail)));
     }
     let note = note(client, arguments, step, &cut).await;
     let covered = arguments.range.clock().range(&cut.answered);
-    Err(Failure::new(Exit::NotFound, format!("no events for {app} {covered}\n{note}")))
+    Err(Failure::new(Exit::NotFound, format!("{none} for {app} {covered}\n{note}")))
 }
 
 /// A longer range gets no hint to use minutes: rounding changes it little, and it would have too many rows.

@@ -10,7 +10,7 @@ use hourmark_console::output::table::{Column, NEEDED};
 use hourmark_console::output::times::{Clock, Step};
 use hourmark_console::output::{Format, chart, json, table};
 use hourmark_result_rows::csv::Dialect;
-use hourmark_result_rows::{Caveats, Cell, Comparison, Times, Value, to_csv};
+use hourmark_result_rows::{Caveats, Cell, Comparison, Coverage, Times, Value, to_csv};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use std::collections::BTreeMap;
@@ -62,7 +62,7 @@ impl View<'_> {
                 let cells = |row| cells(row, compared.is_some(), self.has_zone.then_some(self.clock));
                 to_csv(Dialect::Unix, &cells(&rows[0]), rows.iter().map(cells))
             }
-            (Format::Table, Step::Total) => self.total(&found.rows()?[0], compared),
+            (Format::Table, Step::Total) => self.total(&found.rows()?[0], &found.caveats),
             (Format::Table, _) => self.steps(&found.rows()?.iter().collect::<Vec<_>>()),
         })
     }
@@ -112,7 +112,7 @@ impl View<'_> {
     }
 
     /// Formats one line for each statistic.
-    fn total(&self, row: &Row, compared: Option<&Times>) -> String {
+    fn total(&self, row: &Row, caveats: &Caveats) -> String {
         let View { app, clock, screen, .. } = self;
         let (statistics, before) = (Statistic::all(&[row]), row.before());
         let times: Vec<_> =
@@ -124,8 +124,11 @@ impl View<'_> {
         let mut title =
             screen.wrap(&format!("{app}{} {}, times in ms", self.filter.description(), clock.range(&range)));
         let mut columns = vec![values("value", Some(&row.measured))];
-        if let Some(compared) = compared {
-            let none = if before.is_none() { "no events " } else { "" };
+        if let Some(compared) = &caveats.compared {
+            let none = before
+                .is_none()
+                .then(|| format!("{} ", Coverage::no_events(caveats.compared_coverage.as_ref())))
+                .unwrap_or_default();
             title += &screen.wrap(&format!("before: {none}{}", clock.range(compared)));
         }
         if before.is_some() {

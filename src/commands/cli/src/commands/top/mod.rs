@@ -16,7 +16,7 @@ use hourmark_console::output::{Format, Output, json};
 use hourmark_console::process::tell;
 use hourmark_console::runtime::block_on;
 use hourmark_query::response::overview::TopResponse;
-use hourmark_result_rows::{GapReason, Topic};
+use hourmark_result_rows::{Coverage, GapReason, Topic};
 use serde_json::value::RawValue;
 use show::View;
 use std::convert::Infallible;
@@ -138,7 +138,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
     if arguments.attention {
         let own =
             vec![("app_id", app.clone()), ("at", range.to()), ("tz", range.zone()), ("limit", Some(limit.to_string()))];
-        attention::run(&client, [own, selection.parameters()].concat(), format, &clock).await?;
+        let shown = attention::run(&client, [own, selection.parameters()].concat(), format, &clock).await;
+        shown.map_err(|failure| Failure { message: failure.message.replacen("--at:", "--to:", 1), ..failure })?;
         // Detection cannot see an app without events.
         Uncounted::fetch(client.plain(), is_selected).await.tell();
         return Ok(());
@@ -173,7 +174,8 @@ async fn execute(arguments: &Arguments) -> Outcome {
             (None, flags) if flags.is_empty() => flags,
             (None, flags) => format!(" for apps matching{flags}"),
         };
-        return Err(Failure::new(Exit::NotFound, format!("no events{whose}{} {range}{hint}", filter.description())));
+        let none = Coverage::no_events(top.caveats.coverage.as_ref());
+        return Err(Failure::new(Exit::NotFound, format!("{none}{whose}{} {range}{hint}", filter.description())));
     };
     let hint = match (app, &top.group_by) {
         (Some(app), Some(name)) if top.group_count == Some(0) => {

@@ -10,7 +10,7 @@ use hourmark_console::output::times::Clock;
 use hourmark_console::output::{chart, table};
 use hourmark_query::response::overview::TopResponse;
 use hourmark_result_rows::csv::Dialect;
-use hourmark_result_rows::{Cell, Comparison, Value, to_csv};
+use hourmark_result_rows::{Caveats, Cell, Comparison, Coverage, Value, to_csv};
 
 const BAR_WIDTH: usize = 8;
 
@@ -72,7 +72,10 @@ impl View<'_> {
         let range = clock.range(times);
         let mut title = screen.wrap(&format!("{which}{owner}{} by {by} {range}, times in ms", filter.description()));
         if let Some(compared) = &caveats.compared {
-            let none = if change.is_none() { "no events " } else { "" };
+            let none = change
+                .is_none()
+                .then(|| format!("{} ", Coverage::no_events(caveats.compared_coverage.as_ref())))
+                .unwrap_or_default();
             title += &screen.wrap(&format!("before: {none}{}", clock.range(compared)));
         }
         let total = rows::total(top, whole);
@@ -83,12 +86,12 @@ impl View<'_> {
             let name = |row: &&Row| row.context.route.as_ref().unwrap_or(&row.context.app_id).clone();
             Column::left(heading, NEEDED, rows.iter().map(name))
         };
-        title + &table::text(&names, &self.columns(&rows, ranked.len(), caveats.compared.is_some()), screen)
+        title + &table::text(&names, &self.columns(&rows, ranked.len(), caveats), screen)
     }
 
     /// The statistics always have the same order. The comparison and the charts of the ranked statistic follow them. The first `apps`
     /// rows are ranked.
-    fn columns(&self, rows: &[&Row], apps: usize, is_compared: bool) -> Vec<Column> {
+    fn columns(&self, rows: &[&Row], apps: usize, caveats: &Caveats) -> Vec<Column> {
         let (mut statistics, changed) = (Statistic::all(rows), self.by.strip_suffix("_change"));
         let highest = statistics
             .iter()
@@ -111,10 +114,14 @@ impl View<'_> {
             }
         };
         let mut columns: Vec<_> = statistics.iter().map(column).collect();
-        if is_compared {
+        if caveats.compared.is_some() {
             let cells = before.iter().map(|row| ranked.cell(*row, decimals));
             columns.push(Column::right(format!("{title} before"), NEEDED, cells));
-            columns.push(Column::right("change", NEEDED, rows.iter().map(|row| ranked.change(row))));
+            let may_be_old = Coverage::leaves_out_hours(caveats.compared_coverage.as_ref());
+            let change = |row: &&Row| {
+                if may_be_old && row.before().is_none() { "unknown".to_owned().into() } else { ranked.change(row) }
+            };
+            columns.push(Column::right("change", NEEDED, rows.iter().map(change)));
             columns.extend(undecided_column(rows.iter().map(|row| ranked.judgement(row))));
         }
         if self.screen.has_charts {
