@@ -1,6 +1,6 @@
 //! Keys, their scopes and quotas, and the audit.
 
-use crate::support::{Answer, Node, event, eventually, hourmark, request, single, three};
+use crate::support::{Answer, Node, event, eventually, hourmark, request, reserve_address, single, three};
 use serde_json::{Value, json};
 
 const NOON: &str = "2026-01-01T12:00:00Z";
@@ -260,6 +260,17 @@ fn keys_hold_on_every_node_at_once_and_after_a_restart() {
     assert_eq!(run(&nodes[0], &admin, "key remove ops --open").0, 0);
     assert_eq!(ask(&nodes[1], "", "GET /v1/keys", "").status, 200);
     assert!(nodes.iter().all(|node| [&admin, &writer, &brief].iter().all(|secret| !node.told().contains(*secret))));
+}
+
+#[test]
+fn a_node_that_has_not_joined_yet_calls_no_key_invalid() {
+    let directory = tempfile::tempdir().unwrap();
+    let nobody = reserve_address();
+    let mut node = Node::new(directory.path(), "n1", Some(&nobody), &["--admin-key", "a-secret-of-the-settings"]);
+    node.launch();
+    eventually("the reason in the log", || node.told().contains(&nobody).then_some(()));
+    assert_eq!(ask(&node, "a-key-of-its-cluster", "POST /v1/events", "").refusal(), (503, "not_ready"));
+    assert_eq!(ask(&node, "", "POST /v1/events", "").refusal(), (401, "key_required"));
 }
 
 #[test]

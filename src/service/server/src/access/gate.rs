@@ -12,7 +12,7 @@ use hourmark_auth::key::Permission;
 use hourmark_auth::keyring::{Keyring, Table};
 use hourmark_metrics::{AccessMetrics, Overload, RecentSenders, Resource};
 use hourmark_model::domain::EventTime;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -20,8 +20,6 @@ use std::time::Duration;
 pub(super) const DECISION_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) const RETRY_AFTER: Duration = Duration::from_secs(1);
-
-const KEYS_UNKNOWN: &str = "the node is starting: it has not learned its cluster's API keys yet; see its log";
 
 /// A sender counts as active for this long. A job that sends every five minutes stays active.
 const SENDER_ACTIVE_FOR: Duration = Duration::from_mins(6);
@@ -43,6 +41,7 @@ struct Shared {
     keyring: Keyring,
     policy: Policy,
     cluster: OnceLock<Cluster>,
+    has_learned_keys: AtomicBool,
     requests_per_key_max: AtomicU64,
     metrics: AccessMetrics,
     overload: Overload,
@@ -61,6 +60,7 @@ impl KeyGate {
             keyring,
             policy,
             cluster: OnceLock::new(),
+            has_learned_keys: AtomicBool::new(false),
             requests_per_key_max: AtomicU64::new(u64::MAX),
             metrics,
             overload,
@@ -101,11 +101,18 @@ impl KeyGate {
         }
         // The cluster may have keys that this node has not learned yet. Senders would drop their events after a 403.
         if self.0.cluster.get().is_none_or(|cluster| secret.is_some() && cluster.check_metadata().is_err()) {
-            return Err(
-                Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", KEYS_UNKNOWN).retry_after(RETRY_AFTER)
-            );
+            return Err(keys_unknown());
         }
         Err(remote.problem())
+    }
+
+    /// Returns whether the node has caught up with the metadata since it started. After that, a change of keys waits for it.
+    fn has_learned_keys(&self) -> bool {
+        let Shared { cluster, has_learned_keys, .. } = &*self.0;
+        if !has_learned_keys.load(Ordering::Acquire) && cluster.get().is_some_and(Cluster::has_applied_metadata) {
+            has_learned_keys.store(true, Ordering::Release);
+        }
+        has_learned_keys.load(Ordering::Acquire)
     }
 
     /// Notes a write that would be rejected if authentication were enabled.
@@ -144,12 +151,15 @@ impl KeyGate {
         secret: Option<SecretHash>,
         need: Requirement,
     ) -> Result<Option<Arc<Account>>, Problem> {
+        let has_learned_keys = self.has_learned_keys();
         let table = self.table()?;
         let unknown = |code, detail: &str| Err(Problem::new(StatusCode::UNAUTHORIZED, code, detail));
         let account = match secret.map(|secret| table.accounts.get(&secret)) {
             Some(Some(account)) => account,
             // A proxy in front may pass on a login of its own.
             _ if !table.is_closed => return Ok(None),
+            // Its own `admin_key` closes a node before it has learned the other keys. Senders would drop their events after a 401.
+            Some(None) if !has_learned_keys => return Err(keys_unknown()),
             Some(None) => return unknown("unknown_key", "the API key is invalid or was removed"),
             None => {
                 return unknown(
@@ -204,6 +214,11 @@ impl KeyGate {
         }
         Ok(account)
     }
+}
+
+fn keys_unknown() -> Problem {
+    let detail = "the node is starting: it has not learned its cluster's API keys yet; see its log";
+    Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail).retry_after(RETRY_AFTER)
 }
 
 fn starting() -> Problem {
