@@ -68,7 +68,8 @@ pub(super) fn has_newcomer(state: &State, is_there: impl Fn(NodeId) -> bool) -> 
 /// Returns a node whose state should change, with its current and its next state.
 ///
 /// A silent node keeps its replicas if no other node could take over: two replicas and a third that may return are better than two. A
-/// silent node also keeps its replicas if it has the only replica of a partition, which no other node could copy.
+/// silent node also keeps its replicas if it has the only replica of a partition, which no other node could copy. A node without replicas
+/// can always go, so that it gets none.
 pub(super) fn next_node_state(
     state: &State,
     silent: &BTreeSet<NodeId>,
@@ -82,9 +83,9 @@ pub(super) fn next_node_state(
     let takers = state.takers();
     let others = takers.iter().filter(|id| is_alive(**id)).count();
     let has_only_copy = |id: NodeId| state.placement.values().any(|holders| *holders == [id]);
-    let may_go = |id: &NodeId| silent.contains(id) && state.node_state(*id) == NodeState::Active && !has_only_copy(*id);
-    let gone = takers.into_iter().find(may_go)?;
-    (others >= replicas).then_some((gone, NodeState::Active, NodeState::Away))
+    let is_dispensable = |id: NodeId| (others >= replicas && !has_only_copy(id)) || state.placed_on(id).is_empty();
+    let may_go = |id: &NodeId| silent.contains(id) && state.node_state(*id) == NodeState::Active && is_dispensable(*id);
+    takers.into_iter().find(may_go).map(|gone| (gone, NodeState::Active, NodeState::Away))
 }
 
 /// Proposes a new placement if the nodes have changed.

@@ -114,9 +114,15 @@ fn a_node_is_a_newcomer_only_if_it_is_to_get_replicas() {
 #[test]
 fn a_silent_node_is_replaced_only_where_others_can_take_its_share() {
     let silent = BTreeSet::from([NodeId(2)]);
-    let next = |state: &State| next_node_state(state, &silent, |node| node != NodeId(2));
-    assert_eq!(next(&members(4, 3)), Some((NodeId(2), NodeState::Active, NodeState::Away)));
-    assert_eq!(next(&members(3, 3)), None);
+    let next = |count: u64, holders: [u64; 3], is_alive: fn(NodeId) -> bool| {
+        let mut state = members(count, 3);
+        state.placement = [(PartitionId(0), holders.map(NodeId).to_vec())].into();
+        next_node_state(&state, &silent, is_alive)
+    };
+    let away = Some((NodeId(2), NodeState::Active, NodeState::Away));
+    assert_eq!(next(4, [1, 2, 3], |node| node != NodeId(2)), away);
+    assert_eq!(next(3, [1, 2, 3], |node| node != NodeId(2)), None);
+    assert_eq!(next(4, [1, 3, 4], |node| node > NodeId(2)), away, "it has no share yet, and must get none");
     assert_eq!(next_node_state(&members(4, 3), &BTreeSet::new(), |_| true), None);
 }
 
