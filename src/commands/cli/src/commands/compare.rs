@@ -41,8 +41,9 @@ Examples:
   hourmark compare checkout --group-by instance --value pod-3 --baseline pod-1
   hourmark compare checkout --at 14:30 --label region:eu
   # Stop a canary that fails more often or is slower, once it has 1,000 requests
-  hourmark compare checkout --version 1.5.0 --baseline 1.4.2 --last 15m --wait 10m \\
-    --fail-if 'errors>+1%' --fail-if 'p95>+20%' --fail-if 'count<1000'")]
+  hourmark compare checkout --version 1.5.0 --baseline 1.4.2 --last 15m \\
+    --wait 10m --fail-if 'errors>+1%' --fail-if 'p95>+20%' \\
+    --fail-if 'count<1000'")]
 pub struct Arguments {
     /// App name, as listed by `hourmark apps`
     #[arg(value_name = "APP", value_parser = NonEmptyStringValueParser::new())]
