@@ -37,7 +37,14 @@ pub(super) async fn run(mut actor: Actor) {
 
 async fn judge(actor: &mut Actor) -> Result<(), Violation> {
     let shared = actor.shared.clone();
-    serves_again(&actor.client, &shared.hosts(), shared.plan.fixed_replication_factor(), WHOLE_WITHIN).await?;
+    loop {
+        // Faults also hit nodes that create their cluster together, and the time limit begins only after the last one.
+        let has_faults = shared.plan.creates_together && !shared.faults_are_over.get();
+        match serves_again(&actor.client, &shared.hosts(), shared.plan.fixed_replication_factor(), WHOLE_WITHIN).await {
+            Err(_) if has_faults => {}
+            whole => break whole?,
+        }
+    }
     trace::line(format_args!("the cluster is healthy"));
     shared.has_begun.set(true);
     let mut digests = Digests::new();
