@@ -96,6 +96,15 @@ def a_closed_incident_is_named_only_where_its_problem_may_last(page, url):
     expect(problems(page)).to_contain_text("but the incidents cannot be loaded")
 
 
+def a_past_time_without_checks_is_not_green(page, url):
+    mock(page, [], [])
+    gap = {"reason": "outage", "detail": "Checks could not run."}
+    page.route("**/v1/incidents?*", lambda route: route.fulfill(json={"incidents": [], "truncated": False, "gaps": [gap]}))
+    visit(page, f"{url}/#from={iso(END - 60 * MINUTE)}&to={iso(END - 30 * MINUTE)}")
+    expect(problems(page)).to_contain_text("Checks could not run at this time")
+    expect(page.locator(".calm.good")).to_have_count(0)
+
+
 def the_overview_is_green_only_if_no_closed_incident_can_hide_a_problem(page, url):
     def show(view, **week):
         mock(page, [], [])
@@ -248,6 +257,7 @@ TESTS = [
     a_list_says_what_it_cannot_show,
     a_history_has_every_action_and_who_has_closed,
     a_closed_incident_is_named_only_where_its_problem_may_last,
+    a_past_time_without_checks_is_not_green,
     the_overview_is_green_only_if_no_closed_incident_can_hide_a_problem,
     critical_incidents_come_first_and_only_they_are_red,
     a_shared_row_is_as_urgent_as_its_worst_member,

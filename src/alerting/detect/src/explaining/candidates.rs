@@ -174,7 +174,7 @@ fn choose(finding: &mut Finding, routes: &Breakdown, labels: &[(LabelName, Break
         (Some(version), Some((label, _))) if label == version => Some(version),
         (_, label) => highest(label.into_iter().chain(rival), |(_, evidence)| *evidence).map(|(group, _)| group),
     };
-    finding.on_all_routes = route.is_none() && routes.is_everywhere();
+    finding.on_all_routes = route.is_none() && routes.is_everywhere() && routes.affects_most();
     finding.of_route = route.is_some()
         && (finding.scope.is_some()
             || !matches!(finding.criterion, Criterion::Traffic { .. } | Criterion::Budget { .. }));

@@ -135,12 +135,21 @@ impl Breakdown {
     /// Returns whether several groups are affected, and no group with enough requests to judge is unaffected.
     pub fn is_everywhere(&self) -> bool {
         let overall = self.rate(self.total);
-        let is_affected = |cell: Cell| self.rate(cell) >= overall / CONTRAST_MIN;
         let mut cells = self.groups.iter().map(|(_, cell)| *cell);
         // A route that always exceeds the limit of a faster route can seem affected by chance.
         let is_telling = |cell: Cell| cell.exposed >= cell.expected || cell.misfit(0.0) >= LIKELY;
-        cells.clone().filter(|cell| is_affected(*cell) && is_telling(*cell)).count() >= 2
-            && cells.all(|cell| is_affected(cell) || overall * cell.exposed < HITS_MIN)
+        cells.clone().filter(|cell| self.is_affected(*cell) && is_telling(*cell)).count() >= 2
+            && cells.all(|cell| self.is_affected(cell) || overall * cell.exposed < HITS_MIN)
+    }
+
+    /// Returns whether the affected groups have most of the requests. Many rare groups can each be too small to judge.
+    pub fn affects_most(&self) -> bool {
+        let affected = self.groups.iter().filter(|(_, cell)| self.is_affected(*cell));
+        affected.map(|(_, cell)| cell.exposed).sum::<f64>() >= MOST * self.total.exposed
+    }
+
+    fn is_affected(&self, cell: Cell) -> bool {
+        self.rate(cell) >= self.rate(self.total) / CONTRAST_MIN
     }
 
     fn affected(&self, cell: Cell) -> f64 {

@@ -15,7 +15,7 @@ pub fn severity_reason(finding: &Finding) -> String {
             "It is critical, because its errors within an hour equal at least 52 seconds of a total outage."
         }
         (Reason::Slowdown, _) => {
-            "It is critical, because most requests of the app or of a part of it took four times their usual median for ten minutes."
+            "It is critical, because within ten minutes, most requests of the app or of a part of it took four times their usual median."
         }
         (Reason::Silence, _) if matches!(finding.scope, Some(Group::Route(_))) => {
             "It is critical, because the route has an objective, and had no traffic for three minutes."

@@ -155,7 +155,7 @@ function spread(finding, others, href) {
   const unnamedTarget = !detail && !target && origin?.target;
   const parts = [
     handling([finding, ...others]),
-    target && ["Only its calls to ", nameText(target), ". "],
+    target && ["In its calls to ", nameText(target), ". "],
     load && `${visibleName(load)} `,
     origin?.shared && ["Origin: ", nameText(origin.target ?? ""), ", which several apps share. "],
     unnamedTarget && !origin.shared && ["Origin: ", nameText(unnamedTarget), ", which ", appAnchor(origin.app_id, href), " calls. "],

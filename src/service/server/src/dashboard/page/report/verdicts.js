@@ -87,7 +87,6 @@ export function differencesCard(subjects, missing, cut, caveat) {
   const heads = [head("Name", "name"), ["Statistic", "Baseline", "This run", "Change"].map(label => head(label))];
   const more = missing.length > DIFFERENCES_MAX ? ` and ${whole(missing.length - DIFFERENCES_MAX)} more` : "";
   const undecided = subjects.filter(([, statistics]) => hasFewRequests(statistics.change)).length;
-  const causes = subjects.some(([, statistics]) => statistics.change?.undecided_reason) ? "Chance or missing requests" : "Chance";
   const remarks = [
     undecided > 0 && `Some changes of ${counted(undecided, "row")} are undecided, because too few requests were counted.`,
     shown.length < rows.length && `Not shown: ${counted(rows.length - shown.length, "smaller improvement")}.`,
@@ -100,11 +99,11 @@ export function differencesCard(subjects, missing, cut, caveat) {
   if (compared === 0) return card("Nothing was compared", null, h("p.remark", {}, remarks.join(" ")));
   const least = cut ? "At least " : "";
   return card(
-    `${least}${counted(rows.length, "difference")} beyond chance`,
+    rows.length > 0 ? `${least}${counted(rows.length, "difference")} beyond chance` : "Error rates and percentiles",
     worse > 0 && statusText("bad", `${least}${whole(worse)} worse`),
     rows.length > 0
       ? h("div.differences", {}, table("Differences", heads, shown.map(differenceRow)))
-      : h("p.remark", {}, `${causes} can explain all changes of the error rate, median, p95 and p99${cut ? " on this page" : ""}.`),
+      : h("p.remark", {}, `No change of the error rate, median, p95 or p99${cut ? " on this page" : ""} is certain.`),
     remarks.length > 0 && h("footer", {}, h("span", {}, remarks.join(" "))),
   );
 }
