@@ -113,7 +113,7 @@ def run(page, nodes, mailbox):
     press(page, "Acknowledge")
     expect(page.get_by_label("Your name")).to_have_count(0)
     page.get_by_text("Mute", exact=True).click()
-    press(page, "1 hour")
+    press(page, "For 1 hour")
     expect_taken_and_muted(page)
     eventually("the other incident", lambda: "mail" in hourmark(url, "incidents"))
     the_key_can_do_nothing_else(page, url, key)

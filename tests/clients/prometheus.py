@@ -285,12 +285,13 @@ def event_labels(admin: Server) -> None:
     for query, expected in [
         ("sum by (route, version, region) (increase(hourmark_route_requests_total[1d]))", {"GET /": 1, "GET /,1": 2, "GET /,2": 4}),
         ('sum by (exported_status) (increase(hourmark_requests_total{version=~".*", job=""}[1d]))', {"": 3, "beta": 4}),
+        ('sum by (version, "k8s.pod") (increase(hourmark_requests_total[1d]))', {"": 1, "a,1": 2, "2": 4}),
         ('sum by (version) (increase(hourmark_requests_total{version="2"}[1d]))', {"2": 4}),
     ]:
         found = reader.result("query", query=query)
         assert {",".join(series["metric"].values()): int(series["value"][1]) for series in found} == expected, (query, found)
-    status, body = reader.ask("query", query='sum by (version, "k8s.pod") (rate(hourmark_requests_total[1d]))')
-    assert status == 422 and "The stored ones are" in body["error"], body
+    status, body = reader.ask("query", query='sum by (route, "k8s.pod") (rate(hourmark_route_requests_total[1d]))')
+    assert status == 422 and "`version`" in body["error"], body
     durations = {"match[]": "hourmark_request_duration_seconds"}
     assert reader.ask("labels", **durations)[1]["data"] == ["__name__", "app_id", "exported_status", "k8s.pod", "version"]
     assert {series.get("version") for series in reader.ask("series", **durations)[1]["data"]} == {None, "1", "2"}

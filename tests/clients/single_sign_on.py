@@ -171,7 +171,7 @@ def log_in(page):
 
 def mute(page):
     page.get_by_text("Mute", exact=True).click()
-    button(page, "1 hour").click()
+    button(page, "For 1 hour").click()
 
 
 def expire_session(page):

@@ -105,6 +105,19 @@ fn with_incidents(minutes: Range<u32>) -> Fake {
 }
 
 #[tokio::test]
+async fn two_failing_routes_among_many_rare_ones_are_not_all_routes() {
+    let fake = cluster();
+    for (minute, number) in (EVENING - 130..EVENING).flat_map(|minute| (0..600).map(move |number| (minute, number))) {
+        let status = if number % 300 < 2 && minute >= EVENING - 20 { 500 } else { 200 };
+        let route = format!("/r{}x", number % 300);
+        let details = Details { route: &route, outcome: Outcome::new(Some(status), None), ..Details::default() };
+        fake.record_event(&Event::new("shop", Minute(minute).start(), ResponseTime(40_000_000), details));
+    }
+    let response = check(&fake, EVENING).await;
+    assert!(response.apps.len() == 1 && !response.apps[0].finding.on_all_routes, "{response:?}");
+}
+
+#[tokio::test]
 async fn incidents_are_listed_within_three_minutes_and_leave_when_they_end() {
     for start in [EVENING - 1, EVENING + 30] {
         let fake = with_incidents(start..start + 3);

@@ -11,7 +11,7 @@ use crate::request::Consistency;
 use crate::request::grid::Grid;
 use crate::request::time_range::TimeRange;
 use crate::response::AsOf;
-use crate::scan::accumulator::Reduction;
+use crate::scan::accumulator::{Accumulator, Reduction};
 use crate::scan::{EventFilter, Scan};
 use futures::future::BoxFuture;
 use hourmark_model::domain::{AppId, Hour, MINUTES, Marking, Minute, OutcomeKind, Rollup};
@@ -40,9 +40,8 @@ impl Query {
             }
             let (mut summary, as_of) = self.summary_of_app(app, period.clone(), consistency).await?;
             if filter.has_series() && summary.hours > 0 {
-                let scan =
-                    Scan::new(vec![AppFilter::named(app)], Spans(vec![period]), Reduction::Totals).filtered(filter);
-                let (mut found, _) = self.run_scan(scan, consistency).await?;
+                let scan = Scan::new(vec![AppFilter::named(app)], Spans(vec![period]), Reduction::Totals);
+                let (mut found, _) = self.scan_filtered(scan, filter, consistency).await?;
                 summary.rollup = found.totals.pop().map(|(_, rollup)| rollup).unwrap_or_default();
                 summary.has_overflow = found.has_overflow;
             } else if let Some(kind) = filter.outcome {
@@ -67,7 +66,7 @@ impl Query {
         let minutes: u32 = times.parts_of(period.clone()).map(|part| part.end.0 - part.start.0).sum();
         let periods = Spans(Vec::from_iter(Some(period).filter(|period| !period.is_empty())));
         let scan = Scan { times, ..Scan::new(vec![AppFilter::named(app)], periods, Reduction::Totals) };
-        let (mut found, mut as_of) = self.run_scan(scan.filtered(filter), consistency).await?;
+        let (mut found, mut as_of) = self.scan_filtered(scan, filter, consistency).await?;
         let summary = match found.totals.pop() {
             Some((_, rollup)) => {
                 Summary { hours: minutes.div_ceil(MINUTES).into(), rollup, has_overflow: false, is_known: true }
@@ -76,6 +75,20 @@ impl Query {
             None => self.read_summary(app, Range::default(), consistency).await?.0,
         };
         Ok((Summary { has_overflow: found.has_overflow, ..summary }, as_of.pop()))
+    }
+
+    /// Scans the events that pass a filter, and notes the hours in which they may count in `(other)`.
+    async fn scan_filtered(
+        &self,
+        scan: Scan,
+        filter: &EventFilter,
+        consistency: &Consistency,
+    ) -> Result<(Accumulator, Vec<AsOf>), Error> {
+        let (found, as_of) = self.run_scan(scan.clone().filtered(filter), consistency).await?;
+        if found.has_overflow {
+            self.find_overflowed(&scan.apps, &filter.labels, scan.periods.hours(), consistency).await?;
+        }
+        Ok((found, as_of))
     }
 
     /// Whole hours do not use a scan. A scan reports neither how many hours have events nor whether the app exists.

@@ -28,7 +28,7 @@ use axum::extract::Request;
 use axum::response::Response;
 use hourmark_attention::Attention;
 use hourmark_auth::Permission;
-use hourmark_model::domain::{AppId, Minute, Resolution};
+use hourmark_model::domain::{AppId, Resolution};
 use hourmark_model::format::Token;
 use hourmark_query::Query;
 use hourmark_query::cache::responses::HourKey;
@@ -57,7 +57,6 @@ use parameters::{
 use replies::{NOT_MODIFIED, TIMED_OUT, cacheable};
 use respond::{Exchange, NotFound, Searched, app_error_response, respond_with_hour, to_problem};
 use shortcut::HourShortcut;
-use std::ops::Range;
 use std::sync::Arc;
 
 const APP_IN_PATH: Parameter = Parameter::text("app_id", "The app, percent-encoded")
@@ -343,12 +342,6 @@ async fn summary(query: Query, Incoming { caller, path, parameters, headers, .. 
             let (mut summary, as_of) = query.summary(&app, &range, grid, &filter, &consistency).await?;
             let selected = range.selected_with(before.as_ref(), grid);
             let mut has_overflow = summary.has_overflow;
-            let find_overflowed = |period: Range<Minute>| {
-                query.find_overflowed(&apps, &filter.labels, period.start.hour()..period.end.next_hour(), &consistency)
-            };
-            if has_overflow {
-                find_overflowed(range.period(grid)).await?;
-            }
             if summary.hours == 0 {
                 let period = range.period(grid);
                 let mut searched = Searched {
@@ -380,9 +373,6 @@ async fn summary(query: Query, Incoming { caller, path, parameters, headers, .. 
             if let Some((before, period)) = before.as_ref().zip(compared.clone()) {
                 compared_incomplete = query.incomplete(&apps, period.start, &consistency).await?;
                 let (mut earlier, ..) = query.summary(&app, before, grid, &filter, &consistency).await?;
-                if earlier.has_overflow {
-                    find_overflowed(period.clone()).await?;
-                }
                 let span_ratio = range.span_ratio(before, grid);
                 if earlier.hours > 0 {
                     let periods = [period, range.period(grid)];

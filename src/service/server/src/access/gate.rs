@@ -101,7 +101,7 @@ impl KeyGate {
         }
         // The cluster may have keys that this node has not learned yet. Senders would drop their events after a 403.
         if self.0.cluster.get().is_none_or(|cluster| secret.is_some() && cluster.check_metadata().is_err()) {
-            return Err(keys_unknown());
+            return Err(learning_keys());
         }
         Err(remote.problem())
     }
@@ -159,7 +159,7 @@ impl KeyGate {
             // A proxy in front may pass on a login of its own.
             _ if !table.is_closed => return Ok(None),
             // Its own `admin_key` closes a node before it has learned the other keys. Senders would drop their events after a 401.
-            Some(None) if !has_learned_keys => return Err(keys_unknown()),
+            Some(None) if !has_learned_keys => return Err(learning_keys()),
             Some(None) => return unknown("unknown_key", "the API key is invalid or was removed"),
             None => {
                 return unknown(
@@ -216,7 +216,7 @@ impl KeyGate {
     }
 }
 
-fn keys_unknown() -> Problem {
+fn learning_keys() -> Problem {
     let detail = "the node is starting: it has not learned its cluster's API keys yet; see its log";
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail).retry_after(RETRY_AFTER)
 }

@@ -125,10 +125,8 @@ impl View<'_> {
             screen.wrap(&format!("{app}{} {}, times in ms", self.filter.description(), clock.range(&range)));
         let mut columns = vec![values("value", Some(&row.measured))];
         if let Some(compared) = &caveats.compared {
-            let none = before
-                .is_none()
-                .then(|| format!("{} ", Coverage::no_events(caveats.compared_coverage.as_ref())))
-                .unwrap_or_default();
+            let none = Coverage::no_events(caveats.compared_coverage.as_ref());
+            let none = if before.is_none() { format!("{none} ") } else { String::new() };
             title += &screen.wrap(&format!("before: {none}{}", clock.range(compared)));
         }
         if before.is_some() {

@@ -72,10 +72,8 @@ impl View<'_> {
         let range = clock.range(times);
         let mut title = screen.wrap(&format!("{which}{owner}{} by {by} {range}, times in ms", filter.description()));
         if let Some(compared) = &caveats.compared {
-            let none = change
-                .is_none()
-                .then(|| format!("{} ", Coverage::no_events(caveats.compared_coverage.as_ref())))
-                .unwrap_or_default();
+            let none = Coverage::no_events(caveats.compared_coverage.as_ref());
+            let none = if change.is_none() { format!("{none} ") } else { String::new() };
             title += &screen.wrap(&format!("before: {none}{}", clock.range(compared)));
         }
         let total = rows::total(top, whole);
