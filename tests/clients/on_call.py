@@ -143,7 +143,7 @@ def run(page, nodes, mailbox):
     press(page, "Close")
     expect(page.locator(".coverage")).to_contain_text("dismissed")
     press(page, "Unmute")
-    expect(page.get_by_text("The mute was removed.")).to_be_visible()
+    expect(page.get_by_text("Removed 1 mute.")).to_be_visible()
     closing = mailbox.receive("Closed: cart")
     assert closing["In-Reply-To"] == closing["References"] == opening["Message-ID"] and closing["Subject"] == opening["Subject"]
     records = {(one["what"].split()[0], one["who"]) for one in json.loads(hourmark(url, "audit", "-o", "json"))["records"]}
