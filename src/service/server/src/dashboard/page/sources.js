@@ -439,12 +439,12 @@ export function attentionSource(state) {
       const result = { ...attention, isPast, apps: [...attention.apps, ...(attention.others ?? [])].map(one => ({ ...one, isPast })) };
       // A closed incident can hide its problem for a week, which is the default range. That of all apps can be long.
       if (!state.app && result.apps.length) return result;
-      if (at && !result.apps.length) {
-        const lastMinute = await readIncidents({ from: iso(Date.parse(at) - MINUTE), to: at });
-        const outage = lastMinute?.gaps?.find(gap => gap.reason === "outage");
-        if (outage) return { ...result, unavailable: "checks could not run at this time", hasFailed: true };
-      }
       const history = await readIncidents({ to: at });
+      /** @param {IncidentList | undefined} list */
+      const hasOutage = list => list?.gaps?.some(gap => gap.reason === "outage");
+      if (at && !result.apps.length && hasOutage(history) && hasOutage(await readIncidents({ from: iso(Date.parse(at) - MINUTE), to: at }))) {
+        return { ...result, unavailable: "checks could not run at this time", hasFailed: true };
+      }
       const closed = closedByHand(history?.incidents ?? []).filter(({ until }) => !(Date.parse(until ?? "") > end));
       return { ...result, closed: closed.length || (history && !history.truncated) ? closed : undefined };
     },
