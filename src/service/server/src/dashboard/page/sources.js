@@ -440,15 +440,19 @@ export function attentionSource(state) {
       // A closed incident can hide its problem for a week, which is the default range. That of all apps can be long.
       if (!state.app && result.apps.length) return result;
       const history = await readIncidents({ to: at });
-      /** @param {IncidentList | undefined} list */
-      const hasOutage = list => list?.gaps?.some(gap => gap.reason === "outage");
-      if (at && !result.apps.length && hasOutage(history) && hasOutage(await readIncidents({ from: iso(Date.parse(at) - MINUTE), to: at }))) {
+      const mayBeUnchecked = at && !result.apps.length && hasOutageGap(history);
+      if (mayBeUnchecked && hasOutageGap(await readIncidents({ from: iso(Date.parse(at) - MINUTE), to: at }))) {
         return { ...result, unavailable: "checks could not run at this time", hasFailed: true };
       }
       const closed = closedByHand(history?.incidents ?? []).filter(({ until }) => !(Date.parse(until ?? "") > end));
       return { ...result, closed: closed.length || (history && !history.truncated) ? closed : undefined };
     },
   };
+}
+
+/** @param {IncidentList | undefined} list */
+function hasOutageGap(list) {
+  return list?.gaps?.some(gap => gap.reason === "outage");
 }
 
 /** Returns the incidents that somebody has closed, unless a later one is about the same problem. @param {Incident[]} newestFirst */
